@@ -12,8 +12,8 @@ from collections.abc import Iterator
 import pytest
 from simulated import SimulatedRuns
 
-from raft_threads.learn.companion.figures.figure_8 import ONE_ENTRY, play_a, play_b, play_c, play_d
-from raft_threads.learn.companion.figures.playing import FIVE, without_the_no_op
+from raft_threads.learn.figures.figure import FIVE, without_the_no_op
+from raft_threads.learn.figures.figure_8 import ONE_ENTRY, play_a, play_b, play_c, play_d
 from raft_threads.learn.simulation.cluster import SimulatedCluster
 from raft_threads.server.events.events import EntriesDeleted
 from raft_threads.state import Role

@@ -7,12 +7,12 @@ from traceback import walk_tb
 
 import pytest
 
-from raft_threads.learn.companion.quiz.states import draw
-from raft_threads.learn.companion.rule_command import statement
-from raft_threads.learn.companion.rules import RULES
+from raft_threads.cli.installed import for_this_place
 from raft_threads.learn.diagrams.log_drawing import LEGEND
+from raft_threads.learn.quiz.random_states import draw
+from raft_threads.learn.rules import RULES
+from raft_threads.learn.rules.rule_command import statement
 from raft_threads.learn.simulation.show import remarks
-from raft_threads.server.system.installed import for_this_place
 from raft_threads.state import State
 
 # Of rules that are equally suspect, so many are named.

@@ -19,7 +19,7 @@ from importlib import import_module
 from multiprocessing.connection import Connection
 from typing import NoReturn
 
-OURS = ("server.serve", "learn.demo.cli", "learn.companion.step_words", "learn.companion.check_raft.command")
+OURS = ("server.serve", "learn.demo.cli", "learn.rules.pdb_commands", "learn.your_raft.check_raft.command")
 
 
 def load() -> None:

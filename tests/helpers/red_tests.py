@@ -20,8 +20,8 @@ from unittest import mock
 import pytest
 from simulated import SimulatedRuns
 
-from raft_threads.learn.companion.rules import RULES, Rule, resolve
-from raft_threads.learn.companion.source import code_of, marked_tests
+from raft_threads.learn.rules import RULES, Rule, resolve
+from raft_threads.learn.rules.find_code_and_tests import code_of, marked_tests
 from raft_threads.learn.simulation.cluster import SimulatedCluster
 
 

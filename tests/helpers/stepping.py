@@ -12,7 +12,7 @@ from types import FrameType
 from typing import Any, Optional
 
 from raft_threads.learn.clusters.local_cluster import LocalCluster
-from raft_threads.learn.companion.step_words import Words
+from raft_threads.learn.rules.pdb_commands import Words
 
 # `s` steps over the functions of these modules, and over all that they call.
 SCENE = ("drawing", "_pytest.", "pluggy.")

@@ -22,9 +22,9 @@ from processes import ROOT, environment
 from raw_sockets import PATIENCE, free_addresses
 
 from raft_threads import first_server, replication
-from raft_threads.learn.checks.printed_lines import Reader
-from raft_threads.learn.checks.verdicts import verdicts
 from raft_threads.learn.clusters.first_cluster import FirstCluster, answer, demo, serve
+from raft_threads.learn.your_raft.read_printed_lines import Reader
+from raft_threads.learn.your_raft.verdicts import verdicts
 from raft_threads.log import LogEntry
 from raft_threads.state import State
 

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from raft_threads import replication, sessions
-from raft_threads.learn.companion.rules import RULES
+from raft_threads.learn.rules import RULES
 from raft_threads.learn.simulation.run import Plan, run
 from raft_threads.learn.simulation.sweep import Summary
 from raft_threads.server import disk_thread, monitor, node

@@ -7,14 +7,14 @@ import sys
 from collections.abc import Sequence
 from contextlib import closing
 
-from raft_threads.learn.companion.figures import FIGURES
-from raft_threads.learn.companion.player import Stop
-from raft_threads.learn.companion.sheet import MARGIN, indented, wrapped
+from raft_threads.cli.commands import LEARNING
+from raft_threads.cli.paragraphs import MARGIN, indented, wrapped
 from raft_threads.learn.demo.narration import Narration
 from raft_threads.learn.demo.stage import LETTERS_PER_SECOND, Stage
 from raft_threads.learn.demo.virtual_time import StillStage
+from raft_threads.learn.figures import FIGURES
+from raft_threads.learn.rules.story_player import Stop
 from raft_threads.learn.simulation.cluster import SimulatedCluster
-from raft_threads.server.system.commands import LEARNING
 
 INTERRUPTED = 130
 # With --live: the time to read what a server does, and to look at a picture (seconds).

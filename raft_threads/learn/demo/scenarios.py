@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Callable, NamedTuple
 
+from raft_threads.cli.commands import LEARNING
 from raft_threads.learn.demo.exactly_once import exactly_once
 from raft_threads.learn.demo.extension_scenes import check_quorum, pre_vote, transfer
 from raft_threads.learn.demo.forerunner import election
@@ -13,7 +14,6 @@ from raft_threads.learn.demo.scenes import leader_crash, partition, replication,
 from raft_threads.learn.demo.shell import shell
 from raft_threads.learn.demo.show import Show
 from raft_threads.learn.demo.story import story
-from raft_threads.server.system.commands import LEARNING
 
 
 class Scenario(NamedTuple):

@@ -9,7 +9,7 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
-from raft_threads.learn.checks.printed_lines import BadLines
+from raft_threads.cli.output_files import refuse_unwritable
 from raft_threads.learn.lab.catalogue import catalogue
 from raft_threads.learn.lab.engine import Engine
 from raft_threads.learn.lab.moments import Moment
@@ -18,8 +18,8 @@ from raft_threads.learn.lab.recorded import moments_in
 from raft_threads.learn.lab.run import Run
 from raft_threads.learn.lab.settings import BadQuestion, Settings, settings_of_schedule
 from raft_threads.learn.lab.web import PageServer, open_in_browser, serving
+from raft_threads.learn.your_raft.read_printed_lines import BadLines
 from raft_threads.server.events.trace import BadTrace
-from raft_threads.server.system.output_files import refuse_unwritable
 from raft_threads.server.system.streams import complaint_about
 
 # How long a cluster of its own runs for a page that is saved (microseconds).

@@ -5,9 +5,9 @@ from __future__ import annotations
 import ast
 from difflib import SequenceMatcher
 
-from raft_threads.learn.companion.rules import Rule
-from raft_threads.learn.companion.source import place_of, text_of
-from raft_threads.server.system.docstrings import syntax_tree
+from raft_threads.cli.docstrings import syntax_tree
+from raft_threads.learn.rules import Rule
+from raft_threads.learn.rules.find_code_and_tests import place_of, text_of
 
 
 def difference(rule: Rule) -> list[str]:

@@ -9,13 +9,13 @@ from collections import defaultdict
 from collections.abc import Sequence
 from contextlib import suppress
 
-from raft_threads.learn.checks.drawn_states import ORIGIN, trace_of
-from raft_threads.learn.checks.printed_lines import Reader, is_recorded
-from raft_threads.learn.checks.verdicts import first_wrong_run, verdicts
-from raft_threads.learn.companion.verdict_text import Mistake, mistake_of
 from raft_threads.learn.diagrams.run import Run
 from raft_threads.learn.lab.moments import Moment, Moments, describe_message
 from raft_threads.learn.lab.words import Words
+from raft_threads.learn.your_raft.read_printed_lines import Reader, is_recorded
+from raft_threads.learn.your_raft.report_broken_rule import Mistake, mistake_of
+from raft_threads.learn.your_raft.trace_from_states import ORIGIN, trace_of
+from raft_threads.learn.your_raft.verdicts import first_wrong_run, verdicts
 from raft_threads.messages import AppendEntriesReply
 from raft_threads.server.events.events import BecameLeader, EntriesAppended, ReplyReceived
 from raft_threads.server.events.trace import Trace, read_trace

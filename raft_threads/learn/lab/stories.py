@@ -7,16 +7,15 @@ from collections.abc import Sequence
 from contextlib import AbstractContextManager, ExitStack, nullcontext
 from typing import Callable, Optional
 
-from raft_threads.learn.companion import breaking
-from raft_threads.learn.companion.figures import FIGURES
-from raft_threads.learn.companion.player import Stop
-from raft_threads.learn.companion.rules import RULES, Rule
 from raft_threads.learn.demo.virtual_time import StillShow, StillStage
+from raft_threads.learn.figures import FIGURES
 from raft_threads.learn.lab.losses import tell_of_loss
 from raft_threads.learn.lab.moments import Moments
 from raft_threads.learn.lab.settings import STORIES, Settings
 from raft_threads.learn.lab.watching import Watcher
 from raft_threads.learn.lab.words import Words
+from raft_threads.learn.rules import RULES, Rule, play_schedule
+from raft_threads.learn.rules.story_player import Stop
 from raft_threads.learn.simulation.cluster import SimulatedCluster
 
 
@@ -53,9 +52,9 @@ class PageStage(StillStage):
         """Play the schedule that loses something without `rule`, and tell how it ends."""
         assert rule.schedule is not None
         is_planned = not self._settings.may_get_stuck
-        seed = breaking.first_loss(rule).seed if rule.schedule.seeds > 1 and is_planned else 0
+        seed = play_schedule.first_loss(rule).seed if rule.schedule.seeds > 1 and is_planned else 0
         self.scene("What will happen", rule.read, rule.schedule.story)
-        outcome = breaking.play(rule.schedule, seed, player=self)
+        outcome = play_schedule.play(rule.schedule, seed, player=self)
         if outcome.error is None:
             self._moments.tell(Words("Nothing is lost", outcome.ending if is_planned else "", "", 2))
         elif outcome.lost is not None and is_planned:

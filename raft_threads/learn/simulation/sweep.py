@@ -7,9 +7,9 @@ from collections import Counter
 from collections.abc import Sequence
 from textwrap import indent
 
+from raft_threads.cli.process_pools import results_of
+from raft_threads.cli.progress import Progress
 from raft_threads.learn.simulation.run import Plan, Result, run
-from raft_threads.server.system.process_pools import results_of
-from raft_threads.server.system.progress import Progress
 
 # What is told of at the end, by the names of the events.
 EXPLORED = {

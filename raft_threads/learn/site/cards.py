@@ -7,10 +7,10 @@ import builtins
 from collections.abc import Iterator
 from typing import Any
 
-from raft_threads.learn.companion.rules import RULES, rules_asked_with
-from raft_threads.learn.companion.source import marked_tests, place_of
+from raft_threads.cli.docstrings import syntax_tree
 from raft_threads.learn.lab.catalogue import PROPERTIES
-from raft_threads.server.system.docstrings import syntax_tree
+from raft_threads.learn.rules import RULES, rules_asked_with
+from raft_threads.learn.rules.find_code_and_tests import marked_tests, place_of
 
 
 def card_of(rule_id: str, cut: tuple[str, ...] = ()) -> dict[str, Any]:

@@ -11,12 +11,12 @@ from itertools import product
 from typing import Any
 from urllib.parse import quote
 
-from raft_threads.learn.companion.rules import RULES
+from raft_threads.cli.process_pools import results_of
 from raft_threads.learn.lab.moments import Moment
 from raft_threads.learn.lab.puzzles import PUZZLES
 from raft_threads.learn.lab.run import Run
 from raft_threads.learn.lab.settings import Settings
-from raft_threads.server.system.process_pools import results_of
+from raft_threads.learn.rules import RULES
 
 QUESTION = "One rule is missing, and you are the network. Can you make two leaders in one term?"
 RULE, SETTINGS = PUZZLES[0].rule, PUZZLES[0].run

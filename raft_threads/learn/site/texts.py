@@ -11,7 +11,7 @@ from typing import Optional
 
 from markdown_it import MarkdownIt
 
-from raft_threads.server.system import installed
+from raft_threads.cli import hints
 
 MARKDOWN = MarkdownIt("commonmark", {"html": True}).enable("table")
 COMPANION = "docs/companion"
@@ -26,8 +26,8 @@ def file_of(path: str) -> Optional[Path]:
     An installed package has its pages elsewhere, and no tests.
     """
     inside = PurePosixPath(path)
-    is_page = inside.parts[:1] == ("docs",) and not installed.is_project()
-    file = Path(installed.pages(), *inside.parts[1:]) if is_page else installed.PROJECT / inside
+    is_page = inside.parts[:1] == ("docs",) and not hints.is_project()
+    file = Path(hints.pages(), *inside.parts[1:]) if is_page else hints.PROJECT / inside
     file = file / "__init__.py" if file.is_dir() else file
     return file if file.is_file() else None
 

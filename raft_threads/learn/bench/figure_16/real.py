@@ -14,10 +14,10 @@ import time
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from raft_threads.cli.progress import Progress
 from raft_threads.learn.bench.figure_16.lines import Line
 from raft_threads.learn.bench.figure_16.results import Measured, NotMeasured, Results, Sample
 from raft_threads.learn.clusters.process_cluster import ProcessCluster
-from raft_threads.server.system.progress import Progress
 
 SERVERS = ("n1", "n2", "n3", "n4", "n5")
 # A leader stays if no server has logged anything for this long (seconds): no election, and no new leader to follow.

@@ -15,6 +15,8 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from raft_threads import state_machine
+from raft_threads.cli.process_pools import results_of
+from raft_threads.cli.progress import Progress
 from raft_threads.learn.bench.figure_16.lines import Line
 from raft_threads.learn.bench.figure_16.results import Measured, Results, Sample
 from raft_threads.learn.simulation.cluster import SimulatedCluster
@@ -22,8 +24,6 @@ from raft_threads.learn.simulation.disk import DiskBehaviour
 from raft_threads.learn.simulation.network import Weather
 from raft_threads.learn.simulation.scheduler import SECOND
 from raft_threads.log import COMMAND, Log, SnapshotMetadata
-from raft_threads.server.system.process_pools import results_of
-from raft_threads.server.system.progress import Progress
 from raft_threads.state import Role, Unsaved
 
 SERVERS = ("n1", "n2", "n3", "n4", "n5")

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from raft_threads.learn.companion.rules.rule import REPLACED, Replacement
+from raft_threads.learn.rules.rule import REPLACED, Replacement
 
 
 class Worlds:

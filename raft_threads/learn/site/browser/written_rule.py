@@ -1,6 +1,6 @@
 """A rule as the reader has written it, in the place of the project's (Fig. 2).
 
-The reader's loops are counted. A page has no other thread that could end one, as `own_raft/watchdog.py` does. And a
+The reader's loops are counted. A page has no other thread that could end one, as `section_5/watchdog.py` does. And a
 count is the same on a slow machine.
 """
 
@@ -15,7 +15,7 @@ from contextlib import contextmanager
 from types import FunctionType
 from typing import Any, Optional
 
-from raft_threads.learn.companion.rules import RULES, resolve
+from raft_threads.learn.rules import RULES, resolve
 
 # How often the loops of one call may turn. Ours turn a few hundred times at most.
 MOST_TURNS = 100_000

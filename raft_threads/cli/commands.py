@@ -1,0 +1,118 @@
+"""All commands. `run_demo.py` and `raft-threads` both run all of them, and each lists its own.
+
+Two names mean different things to them: `transfer` and `snapshot`.
+"""
+
+from __future__ import annotations
+
+import pkgutil
+from functools import partial
+from typing import Any, Callable, NamedTuple
+
+from raft_threads.state_machine import OPERATIONS
+
+
+class Command(NamedTuple):
+    """A command: its line in a list, and the function behind it, by name, since only that of one command is loaded.
+
+    The function gets the arguments after the command's name. If it stands for several commands, it gets the one that
+    is meant first. A function `add_...` adds the command's parser instead.
+    """
+
+    shows: str
+    function: str
+    one_of_several: str = ""
+
+    @property
+    def adds_parser(self) -> bool:
+        """Whether the function adds a parser, which says what runs the command."""
+        return self.function.rpartition(".")[2].startswith("add_")
+
+    def load(self) -> Callable[..., Any]:
+        """Load what runs the command, and return it."""
+        function: Callable[..., Any] = pkgutil.resolve_name(f"raft_threads.{self.function}")
+        return partial(function, self.one_of_several) if self.one_of_several else function
+
+
+def figure(number: int, shows: str) -> dict[str, Command]:
+    """Return the command that plays a figure."""
+    name = f"figure-{number}"
+    return {name: Command(shows, "learn.demo.figure_command.main", name)}
+
+
+def scenario(name: str, shows: str) -> dict[str, Command]:
+    """Return the command that plays a scenario of the demo."""
+    return {name: Command(shows, "learn.demo.cli.play", name)}
+
+
+# For a first visit, see the first eight of each table.
+AT_FIRST = 8
+# What `run_demo.py` lists. The first commands are in the order in which a beginner needs them.
+LEARNING = {
+    **scenario("story", "an election, replication, a leader cut off, crash and restart"),
+    "lab": Command("a live cluster in the browser: pause it, go back, break a rule", "learn.lab.command.main"),
+    "figure-2": Command(
+        "the paper's summary of Raft, with the function for each rule", "learn.rules.figure_2_command.main"
+    ),
+    "rule": Command("one rule: why it is there, its code, and its tests", "learn.rules.rule_command.main"),
+    "step": Command("one rule, line by line: opens pdb in its test", "learn.rules.step_command.main"),
+    "break": Command("leave out a rule, and see what goes wrong", "learn.rules.break_command.main"),
+    "exercise": Command("write a rule yourself, and run its tests", "learn.exercises.command.main"),
+    "check-raft": Command(
+        "run your own Raft, in any language: which rule does it break?", "learn.your_raft.check_raft.command.main"
+    ),
+    # Later
+    "check-trace": Command(
+        "which rule your own Raft breaks, from the lines that it printed",
+        "learn.your_raft.check_trace_command.add_check_trace",
+    ),
+    "quiz": Command("questions on the paper; the code works out the answers", "learn.quiz.command.main"),
+    **figure(1, "how a command gets from the client to every state machine (§2)"),
+    **figure(4, "the states of a server, and what moves it between them (§5.1)"),
+    **figure(5, "terms; a split vote leaves one of them without a leader (§5.1)"),
+    **figure(6, "five logs with eight entries, seven of them committed (§5.3)"),
+    **figure(7, "followers (a) to (f), and how their logs are repaired (§5.3)"),
+    **figure(8, "a majority stores an entry, yet it is not committed (§5.4.2)"),
+    **figure(9, "why a candidate without a committed entry can't win (§5.4.3)"),
+    **figure(10, "two majorities without C_old,new; only one with it (§6)"),
+    **figure(11, "who decides while the configuration changes (§6)"),
+    **figure(12, "a log before and after a snapshot, and a restart from it (§7)"),
+    **figure(13, "a snapshot sent in chunks, and what followers do with it (§7)"),
+    "figure-16": Command(
+        "how long it takes to replace a crashed leader (several minutes)", "learn.bench.figure_16.command.add_figure_16"
+    ),
+    "site": Command("the companion as a web site, with live clusters in it", "learn.site.command.main"),
+    **scenario("election", "an election in the output format of an earlier program (§5.2)"),
+    **scenario("split-vote", "two candidates at once, and how random timeouts decide (§5.2)"),
+    **scenario("replication", "a follower that was cut off gets what it missed (§5.3)"),
+    **scenario("leader-crash", "the leader crashes; the next has all committed entries (§5.4.1)"),
+    **scenario("partition", "the network splits; only the larger part can commit (§5.3)"),
+    **scenario("membership", "servers are added and removed, the leader among them (§6)"),
+    **scenario("snapshot", "logs are compacted; a follower gets the leader's snapshot (§7)"),
+    **scenario("exactly-once", "a command sent twice is executed once, in a session (§8)"),
+    **scenario("pre-vote", "a returning server deposes the leader, or doesn't (Diss. §9.6)"),
+    **scenario("check-quorum", "a leader that is cut off notices it, or doesn't (Diss. §6.2)"),
+    **scenario("transfer", "the leader hands over, faster than a crash would (Diss. §3.10)"),
+    **scenario("processes", "servers as processes, killed with kill -9 (§5.5)"),
+    **scenario("shell", "a prompt on a live cluster: cut, crash, restart, look (§5)"),
+    "simulate": Command("run servers in virtual time, with random faults", "learn.simulation.command.add_simulate"),
+    "diagram": Command("draw the space-time diagram of a trace", "learn.diagrams.command.add_diagram"),
+    "check-history": Command(
+        "check whether clients' answers are linearizable", "learn.checks.command.add_check_history"
+    ),
+    "bench": Command("measure how fast real servers are on this machine", "learn.bench.command.add_bench"),
+}
+_FOR_CLIENTS = "cli.client_commands.add_client_commands"
+_FOR_OPERATORS = "cli.operator_commands.add_operator_commands"
+_FIRST = ("put", "get", "delete")
+# What `raft-threads` lists: servers, their clients and their operators.
+SERVING = {
+    "serve": Command("run one server of a cluster", "cli.serve_command.add_serve"),
+    **{name: Command(OPERATIONS[name].listed, _FOR_CLIENTS) for name in _FIRST},
+    "status": Command("show the state of every server", _FOR_CLIENTS),
+    "members": Command("show the cluster's servers, or change them", _FOR_OPERATORS),
+    "transfer": Command("hand leadership over to another server", _FOR_OPERATORS),
+    "snapshot": Command("make servers compact their logs now", _FOR_OPERATORS),
+    # Later
+    **{name: Command(OPERATIONS[name].listed, _FOR_CLIENTS) for name in OPERATIONS if name not in _FIRST},
+}

@@ -1,0 +1,312 @@
+"""The names that modules had in earlier releases. A program that imports them gets today's modules, the same objects.
+
+To rename a module or a folder, add a line to FORMER_NAMES. Nothing is loaded until a program asks for it.
+"""
+
+from __future__ import annotations
+
+import sys
+from importlib import import_module
+from importlib.machinery import ModuleSpec, PathFinder
+from importlib.util import find_spec
+from typing import Any, Callable, Optional, cast
+
+# A line for a folder holds for all that is in it.
+FORMER_NAMES = {
+    # Folders, and modules that have moved to another one.
+    "bench": "learn.bench",
+    "bench.works": "learn.bench.measurements",
+    "checks": "learn.checks",
+    "checks.cluster_facts": "learn.checks.facts",
+    "checks.watched_server": "learn.checks.judge",
+    "client": "server.client",
+    "companion": "learn.companion",
+    "companion.commands": "cli.commands",
+    "demo": "learn.demo",
+    "diagrams": "learn.diagrams",
+    "events": "server.events",
+    "lab": "learn.lab",
+    "network": "server.network",
+    "server.cut_network": "learn.clusters.cut_network",
+    "server.free_ports": "learn.clusters.free_ports",
+    "server.key_value_server": "server.raft_server",
+    "server.local_cluster": "learn.clusters.local_cluster",
+    "server.peer_addresses": "server.network.peer_addresses",
+    "server.process_cluster": "learn.clusters.process_cluster",
+    "server.snapshot_transfer": "server.snapshot_thread",
+    "server.worker": "server.monitor",
+    "simulation": "learn.simulation",
+    "storage": "server.storage",
+    "system": "server.system",
+    # In a folder that has moved, a module with a new name has a line under the folder's name of today.
+    "learn.checks.drawn_states": "learn.your_raft.trace_from_states",
+    "learn.checks.lifetimes": "learn.your_raft.server_lifetimes",
+    "learn.checks.line_states": "learn.your_raft.states_from_lines",
+    "learn.checks.printed_lines": "learn.your_raft.read_printed_lines",
+    "learn.checks.verdicts": "learn.your_raft.verdicts",
+    "learn.companion.break_command": "learn.rules.break_command",
+    "learn.companion.breaking": "learn.rules.play_schedule",
+    "learn.companion.check_raft": "learn.your_raft.check_raft",
+    "learn.companion.check_trace_command": "learn.your_raft.check_trace_command",
+    "learn.companion.exercises": "learn.exercises",
+    "learn.companion.figure_2": "learn.rules.figure_2_command",
+    "learn.companion.figures": "learn.figures",
+    "learn.companion.own_raft": "learn.exercises.section_5",
+    "learn.companion.player": "learn.rules.story_player",
+    "learn.companion.quiz": "learn.quiz",
+    "learn.companion.rule_command": "learn.rules.rule_command",
+    "learn.companion.rules": "learn.rules",
+    "learn.companion.rules_page": "learn.rules.write_rules_page",
+    "learn.companion.sheet": "cli.paragraphs",
+    "learn.companion.source": "learn.rules.find_code_and_tests",
+    "learn.companion.step_command": "learn.rules.step_command",
+    "learn.companion.step_lists": "learn.rules.write_test_lists",
+    "learn.companion.step_words": "learn.rules.pdb_commands",
+    "learn.companion.tried": "learn.your_raft.report_what_was_tried",
+    "learn.companion.verdict_text": "learn.your_raft.report_broken_rule",
+    "learn.exercises.checking": "learn.exercises.rule_or_module.run_tests",
+    "learn.exercises.scratch": "learn.exercises.rule_or_module.scratch_copy",
+    "learn.exercises.section_5.calls": "learn.exercises.section_5.checked_calls",
+    "learn.exercises.section_5.checking": "learn.exercises.section_5.check_stages",
+    "learn.exercises.section_5.figure_2": "learn.exercises.section_5.learner_api",
+    "learn.exercises.section_5.whole_module": "learn.exercises.rule_or_module.search_in_module",
+    "learn.exercises.written": "learn.exercises.rule_or_module.pytest_plugin",
+    "learn.figures.playing": "learn.figures.figure",
+    "learn.quiz.commitment": "learn.quiz.questions_on_commitment",
+    "learn.quiz.elections": "learn.quiz.questions_on_elections",
+    "learn.quiz.followers": "learn.quiz.questions_on_followers",
+    "learn.quiz.logs": "learn.quiz.questions_on_logs",
+    "learn.quiz.losses": "learn.quiz.questions_on_losses",
+    "learn.quiz.states": "learn.quiz.random_states",
+    "learn.rules.directing": "learn.rules.directed_cluster",
+    "learn.rules.figure_13": "learn.rules.book.figure_13",
+    "learn.rules.figure_2_rpcs": "learn.rules.book.figure_2_rpcs",
+    "learn.rules.figure_2_servers": "learn.rules.book.figure_2_servers",
+    "learn.rules.figure_2_state": "learn.rules.book.figure_2_state",
+    "learn.rules.section_6": "learn.rules.book.section_6",
+    "learn.rules.section_7": "learn.rules.book.section_7",
+    "learn.rules.section_8": "learn.rules.book.section_8",
+    "learn.rules.servers": "learn.rules.server_names",
+    "learn.your_raft.check_raft.messages": "learn.your_raft.check_raft.recognize_rpcs",
+    "learn.your_raft.check_raft.picture": "learn.your_raft.check_raft.trace_of_run",
+    "learn.your_raft.check_raft.process": "learn.your_raft.check_raft.server_process",
+    "learn.your_raft.check_raft.record": "learn.your_raft.check_raft.run_log",
+    "learn.your_raft.check_raft.result": "learn.your_raft.check_raft.report",
+    "server.client.arguments": "cli.cluster_options",
+    "server.client.commands": "cli.client_commands",
+    "server.client.operator_commands": "cli.operator_commands",
+    "server.serve_arguments": "cli.serve_command",
+    "server.system.commands": "cli.commands",
+    "server.system.docstrings": "cli.docstrings",
+    "server.system.former_names": "cli.former_names",
+    "server.system.installed": "cli.installed",
+    "server.system.output_files": "cli.output_files",
+    "server.system.process_pools": "cli.process_pools",
+    "server.system.progress": "cli.progress",
+    # Modules that were beside the paper's.
+    "addresses": "server.network.addresses",
+    "apply_thread": "server.apply_thread",
+    "cell": "learn.checks.kv_model",
+    "check_quorum": "extensions",
+    "client_arguments": "cli.cluster_options",
+    "client_commands": "cli.client_commands",
+    "client_connections": "server.client.leader_connections",
+    "client_messages": "server.network.client_messages",
+    "client_requests": "server.client.leader_requests",
+    "client_service": "server.client_service",
+    "client_session": "server.client.session",
+    "connection": "server.network.connection",
+    "cut_network": "learn.clusters.cut_network",
+    "diagram_command": "learn.diagrams.command",
+    "disk": "server.disk_thread",
+    "durable_files": "server.storage.durable_files",
+    "election_thread": "server.election_thread",
+    "figure_16": "learn.bench.figure_16",
+    "file_storage": "server.storage.file_storage",
+    "free_ports": "learn.clusters.free_ports",
+    "garbage": "server.system.garbage",
+    "held_signals": "server.system.signals",
+    "histories": "learn.checks.histories",
+    "history_command": "learn.checks.command",
+    "invariant_watch": "learn.checks.invariants",
+    "invariants": "learn.checks.invariants",
+    "journeys": "server.events.deliveries",
+    "known_elections": "learn.checks.facts",
+    "known_entries": "learn.checks.facts",
+    "kv": "state_machine",
+    "linearizability": "learn.checks.linearizability",
+    "linearization_search": "learn.checks.linearization_search",
+    "local_cluster": "learn.clusters.local_cluster",
+    "log_drawing": "learn.diagrams.log_drawing",
+    "log_file": "server.storage.log_file",
+    "log_format": "server.storage.log_format",
+    "log_lines": "server.events.log_lines",
+    "member_changes": "server.member_changes",
+    "membership_invariants": "learn.checks.invariants",
+    "monitor": "server.monitor",
+    "narrator": "server.events.emitter",
+    "node": "server.node",
+    "operations": "server.operations",
+    "operator_arguments": "cli.operator_commands",
+    "operator_commands": "cli.operator_commands",
+    "options": "server.options",
+    "output_files": "cli.output_files",
+    "peer_thread": "server.peer_thread",
+    "pre_vote": "extensions",
+    "process_pools": "cli.process_pools",
+    "proposals": "server.waiting_clients",
+    "recorder": "server.events.recorder",
+    "request_handlers": "server.handlers",
+    "rpc_server": "server.network.rpc_server",
+    "runtime": "server.system.runtime",
+    "serve": "server.serve",
+    "serve_arguments": "cli.serve_command",
+    "server_invariants": "learn.checks.server_state",
+    "server_reports": "server.client.server_reports",
+    "short_text": "server.events.entry_text",
+    "snapshot_files": "server.storage.snapshot_files",
+    "snapshot_format": "server.storage.snapshot_format",
+    "snapshot_thread": "server.snapshot_thread",
+    "snapshot_transfer": "server.snapshot_thread",
+    "standard_streams": "server.system.streams",
+    "surroundings": "server.events.environment",
+    "tcp_transport": "server.network.tcp_transport",
+    "trace": "server.events.trace",
+    "trace_fields": "server.events.trace_values",
+    "transfer": "extensions",
+    "transport": "server.network.transport",
+    "watched_server": "learn.checks.judge",
+    "wire": "server.network.wire",
+}
+# Folders whose modules have gone to several others.
+FORMER_FOLDERS = ("learn.companion",)
+# What a module had, and its successor lacks: one name, or `*` for its other classes.
+FORMER_CONTENTS = {
+    "client.*": "server.client.client.*",
+    "client.ClientError": "server.network.client_messages.NoResult",
+    "client.MayHaveHappened": "server.network.client_messages.OutcomeUnknown",
+    "client.SurelyFailed": "server.network.client_messages.NotExecuted",
+    "client_requests.ClientError": "server.network.client_messages.NoResult",
+    "client_requests.MayHaveHappened": "server.network.client_messages.OutcomeUnknown",
+    "client_requests.SurelyFailed": "server.network.client_messages.NotExecuted",
+    "companion.commands.COMPANION": "cli.commands.LEARNING",
+    "demo.cli.COMMANDS": "cli.commands.LEARNING",
+    "demo.cli.main": "__main__.main_of_demo",
+    "demo.cli.run": "__main__.main_of_demo",
+    "election.MOST_TERMS_AHEAD": "server.safeguards.MOST_TERMS_AHEAD",
+    "compaction.is_of": "compaction.belongs_to",
+    "compaction.refuse_the_impossible": "server.handlers.refuse_the_impossible",
+    "election.disregards": "membership.disregards",
+    "election.disregarding_reply": "membership.disregarding_reply",
+    "election.may_start_election": "membership.may_start_election",
+    "election.ends_before_we_joined": "membership.ends_before_we_joined",
+    "election.may_stand": "membership.may_start_election",
+    "events.*": "server.events.events.*",
+    "first_server.HEARTBEAT_INTERVAL": "first_server.TIMING.heartbeat_interval",
+    "garbage.spare_what_lives_long": "server.system.garbage.freeze_survivors",
+    "network.rpc_server.Conversation": "server.network.rpc_server.ConnectionHandler",
+    "proposals.*": "server.network.client_messages.*",
+    "proposals.CommandFailed": "server.network.client_messages.NotExecuted",
+    "replication.bare_heartbeat": "server.peer_thread.bare_heartbeat",
+    "replication.has_lost_entries": "server.safeguards.has_lost_entries",
+    "replication.record_own_match": "replication.record_own_disk",
+    "replication.refuse_the_impossible": "server.handlers.refuse_the_impossible",
+    "rpc_server.Conversation": "server.network.rpc_server.ConnectionHandler",
+    "server.KeyValueServer": "server.raft_server.KeyValueServer",
+    "server.events.sentences.LogLines": "server.events.log_lines.LogLines",
+    "server.peer_thread.SecondPeerThread": "server.peer_thread.HeartbeatThread",
+    "server_invariants.check_moment": "learn.checks.server_state.check_summary",
+    "state.ClusterIdentity": "server.storage.interface.ClusterIdentity",
+    "state.SafetyViolation": "server.safeguards.SafetyViolation",
+    "storage.*": "server.storage.interface.*",
+    "transfer.is_to_stand": "extensions.should_start_election",
+}
+
+
+def names_of(former: str) -> Callable[[str], Any]:
+    """Return a `__getattr__` for the module that succeeds `former`: it finds what only `former` had."""
+
+    def __getattr__(name: str) -> Any:
+        successor = FORMER_CONTENTS.get(f"{former}.{name}")
+        if successor is None and name[:1].isupper():  # other names may be those of modules
+            successor = FORMER_CONTENTS.get(f"{former}.*")
+        if successor is None:
+            raise AttributeError(f"module 'raft_threads.{former}' has no attribute {name!r}")
+        from pkgutil import resolve_name  # slow, and rarely needed
+
+        return resolve_name(f"raft_threads.{successor.replace('*', name)}")
+
+    return __getattr__
+
+
+def had_other_names(former: str) -> bool:
+    """Return whether the module `former` had a name that its successor lacks."""
+    return any(name.rpartition(".")[0] == former for name in FORMER_CONTENTS)
+
+
+def add_names_of(former: str, module: Any) -> None:
+    """Let `module` find what only the module `former` had, if there is such a name."""
+    if had_other_names(former):
+        vars(module).setdefault("__getattr__", names_of(former))
+
+
+def find_former_names() -> None:
+    """From now on, programs can import former names."""
+    sys.meta_path.insert(0, Finder())
+
+
+class Finder:
+    """Loads modules by their former names. `import` asks it before it looks for files.
+
+    Otherwise, `import` would load the files of a folder that was moved a second time, under their former names. And it
+    would take the `__pycache__` that is left where the folder was for a package.
+    """
+
+    def __init__(self) -> None:
+        self._specs: dict[object, ModuleSpec] = {}
+
+    def find_spec(self, name: str, path: Any = None, target: object = None) -> Optional[ModuleSpec]:
+        """Return how to load the module `name`, or None if it never had other names, nor other names in it."""
+        successor = successor_of(name)
+        if successor is not None:
+            return ModuleSpec(name, self, origin=successor)  # type: ignore[arg-type]
+        package, _, inside = name.partition(".")
+        if package == "raft_threads" and inside in FORMER_FOLDERS:
+            return ModuleSpec(name, None, is_package=True)
+        if package != "raft_threads" or not had_other_names(inside):
+            return None
+        spec: Any = PathFinder.find_spec(name, path)
+        load = spec.loader.exec_module
+
+        def load_and_add_names(module: Any) -> None:
+            load(module)
+            add_names_of(inside, module)
+
+        spec.loader.exec_module = load_and_add_names
+        return cast(ModuleSpec, spec)
+
+    def create_module(self, spec: ModuleSpec) -> Any:
+        """Return today's module, complete: other threads can see it from now on."""
+        today: Any = import_module(str(spec.origin))
+        add_names_of(spec.name.partition(".")[2], today)
+        self._specs.setdefault(today, today.__spec__)
+        return today
+
+    def exec_module(self, module: Any) -> None:
+        """Restore the module's own `__spec__`, which `import` has just replaced."""
+        module.__spec__ = self._specs[module]
+
+    def get_code(self, name: str) -> Any:
+        """Return the code of the module `name`, for `python -m`."""
+        spec: Any = find_spec(str(successor_of(name)))
+        return spec.loader.get_code(spec.name)
+
+
+def successor_of(name: str) -> Optional[str]:
+    """Return today's name of the module `name`, or None if neither it nor a folder around it has a line."""
+    package, _, former = name.partition(".")
+    inside = ""
+    while former and former not in FORMER_NAMES:
+        former, _, last = former.rpartition(".")
+        inside = f".{last}{inside}"
+    return f"{package}.{FORMER_NAMES[former]}{inside}" if former and package == "raft_threads" else None

@@ -1,9 +1,0 @@
-"""The paper's figures: each played in the simulator up to the situation that it shows, and drawn from there."""
-
-from importlib import import_module
-
-from raft_threads.learn.companion.figures.playing import Figure
-
-FIGURES: dict[str, Figure] = {
-    f"figure-{number}": import_module(f"{__name__}.figure_{number}").FIGURE for number in (1, *range(4, 14))
-}

@@ -1,0 +1,148 @@
+"""The exercises: to write the function of a rule, or all functions of a module."""
+
+from __future__ import annotations
+
+import ast
+import re
+from collections.abc import Collection, Mapping
+from contextlib import suppress
+from functools import lru_cache
+from pathlib import Path
+from typing import NamedTuple
+
+from raft_threads.cli.docstrings import syntax_tree
+from raft_threads.learn.rules import RULES, Rule, UnknownRule, rule_named, rules_asked_with
+from raft_threads.server.system.text_files import encoding_of
+
+PROJECT = Path(__file__).resolve().parents[3]
+OF_SECTION_5 = ("election", "replication")
+MODULES = (*OF_SECTION_5, "membership", "compaction", "sessions")
+# The rules in other modules are not functions, or they need threads.
+WITH_RULES = (*MODULES, "configuration", "reads", "state_machine")
+NOTE = "exercise.json"  # in a scratch copy: which exercise it is for
+TO_BE_WRITTEN = "to be written: "
+# The names of rules' exercises in an earlier release.
+FORMER_NAMES = {
+    "adopt-newer-term": "F2.AllServers.2",
+    "begin-election": "F2.Candidates.1.1",
+    "grants-vote": "F2.RequestVote.2",
+    "up-to-date": "F2.RequestVote.2.2",
+    "become-leader": "F2.State.6",
+    "majority": "S6.4",
+    "handle-append-entries": "F2.AppendEntries.1",
+    "consistency-check": "F2.AppendEntries.2",
+    "conflicting-entries": "F2.AppendEntries.3",
+    "append-new-entries": "F2.AppendEntries.4",
+    "append-entries-request": "F2.Leaders.3",
+    "back-up": "F2.Leaders.3.2",
+    "commit": "F2.Leaders.4",
+    "follow-leader-commit": "F2.AppendEntries.5",
+    "apply": "F2.AllServers.1",
+}
+
+
+class ExerciseError(Exception):
+    """The command can't continue. The text says in one line why, and what to do."""
+
+
+class Exercise(NamedTuple):
+    """An exercise: the `functions` of `module` to write. A method is named like `Log.append`."""
+
+    name: str
+    says: str
+    sections: str
+    module: str
+    functions: tuple[str, ...]
+
+    @property
+    def path(self) -> str:
+        """Return the file, from the project's directory."""
+        return f"raft_threads/{self.module}.py"
+
+    @property
+    def rules(self) -> list[Rule]:
+        """The rules whose tests judge it. A module of §5 must follow Fig. 2, and not what later sections add."""
+        if self.name in RULES:
+            return rules_asked_with(RULES[self.name])
+        named = [rule for rule in RULES.values() if rule.function.startswith(f"raft_threads.{self.module}.")]
+        return [rule for rule in named if self.module not in OF_SECTION_5 or rule.id.startswith("F2.")]
+
+
+@lru_cache(maxsize=None)
+def all_exercises() -> dict[str, Exercise]:
+    """Return all exercises: the rules in the order of the paper, then the modules."""
+    found = {}
+    for rule in RULES.values():
+        _, module, function = rule.function.split(".", 2)
+        if module in WITH_RULES:
+            found[rule.id] = Exercise(rule.id, rule.says, rule.read, module, (function,))
+    for module in MODULES:
+        text = (PROJECT / "raft_threads" / f"{module}.py").read_text(encoding="utf-8")
+        says = (ast.get_docstring(syntax_tree(text)) or "").partition("\n")[0]
+        names = [name for name, function in functions_in(text).items() if ast.get_docstring(function)]
+        written = tuple(name for name in names if not name.endswith("__"))
+        sections = ", ".join(re.findall(r"§[0-9.]*[0-9]", says))
+        found[module] = Exercise(module, says, sections, module, written)
+    return found
+
+
+def exercise_named(text: str) -> Exercise:
+    """Return the exercise for a rule's id, in any case, or for a module. Raises ExerciseError."""
+    exercises = all_exercises()
+    text = FORMER_NAMES.get(text, text)
+    if text in exercises:
+        return exercises[text]
+    try:
+        rule = rule_named(text)
+    except UnknownRule as error:
+        raise ExerciseError(f"{error}; `exercise --list` lists all exercises") from error
+    if rule.id not in exercises:
+        raise ExerciseError(f"{rule.id} is no exercise; `exercise --list` lists all exercises")
+    return exercises[rule.id]
+
+
+def functions_in(text: str) -> dict[str, ast.FunctionDef]:
+    """Return the functions and methods in a file's text by their names."""
+    found: dict[str, ast.FunctionDef] = {}
+    for node in syntax_tree(text).body:
+        if isinstance(node, ast.FunctionDef):
+            found[node.name] = node
+        elif isinstance(node, ast.ClassDef):
+            found.update({f"{node.name}.{each.name}": each for each in node.body if isinstance(each, ast.FunctionDef)})
+    return found
+
+
+def read_source(path: Path) -> str:
+    """Return the text of a file of Python, whatever encoding an editor has saved it in. Raises ExerciseError."""
+    content = path.read_bytes()
+    told = encoding_of(content)
+    for encoding in (told,) if told == "utf-16" else (told, "cp1252"):
+        with suppress(UnicodeDecodeError):
+            text = content.decode(encoding)
+            if "\0" not in text:
+                return text
+    raise ExerciseError(f"{path} is in an unknown encoding; save it as UTF-8")
+
+
+def functions_of(path: Path) -> dict[str, ast.FunctionDef]:
+    """Return the functions and methods in a learner's file. Raises ExerciseError."""
+    try:
+        return functions_in(read_source(path))
+    except SyntaxError as error:
+        raise ExerciseError(f"{error.msg} ({path}, line {error.lineno})") from error
+
+
+def emptied(text: str, names: Collection[str], stub: str = f'raise NotImplementedError("{TO_BE_WRITTEN}{{}}")') -> str:
+    """Return `text` with only docstrings and a `stub` in the functions `names`. Its braces mean the function's name."""
+    lines, functions = text.splitlines(keepends=True), functions_in(text)
+    for name in reversed([name for name in functions if name in names]):
+        docstring, last = functions[name].body[0], functions[name].body[-1]
+        lines[docstring.end_lineno : last.end_lineno] = [f"{' ' * docstring.col_offset}{stub.format(name)}\n"]
+    return "".join(lines)
+
+
+def missing_in(functions: Mapping[str, ast.FunctionDef], names: Collection[str]) -> list[str]:
+    """Return which of the functions `names` are still empty, or are no longer there."""
+    empty = "raise NotImplementedError("
+    written = {name for name in functions if not ast.unparse(functions[name].body[-1]).startswith(empty)}
+    return [name for name in names if name not in written]

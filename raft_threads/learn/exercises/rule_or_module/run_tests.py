@@ -1,0 +1,132 @@
+"""Runs the project's tests with the learner's functions, in stages."""
+
+from __future__ import annotations
+
+import os
+import re
+import subprocess
+import sys
+import textwrap
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import NamedTuple, TextIO
+
+from raft_threads.learn.exercises.exercise import (
+    MODULES,
+    PROJECT,
+    Exercise,
+    functions_of,
+    missing_in,
+)
+from raft_threads.learn.rules import RULES
+from raft_threads.learn.rules.find_code_and_tests import marked_tests
+from raft_threads.learn.rules.find_pytest import python_with_pytest
+from raft_threads.server.system.platforms import ENTER, PYTHON_IN_VENV, to_type
+
+PLUGIN = "raft_threads.learn.exercises.rule_or_module.pytest_plugin"
+SEARCH = "raft_threads.learn.exercises.rule_or_module.search_in_module"
+PATIENCE = 600  # seconds
+SEARCH_PATIENCE = 60
+MOST_FAILURES = 3
+LONGEST_LINE = 100
+
+
+class Outcome(NamedTuple):
+    """The result of a stage: whether all tests passed, pytest's summary, and the reason for each failure."""
+
+    green: bool
+    summary: str
+    failures: dict[str, str]
+
+
+def check(exercise: Exercise, directory: Path, out: TextIO) -> bool:
+    """Run the tests and report to `out`; return whether all functions are written and all tests pass.
+
+    Raises ExerciseError if the file has a syntax error, and PytestMissing.
+    """
+    path = directory / exercise.path
+    functions = functions_of(path)
+    missing = missing_in(functions, exercise.functions)
+    written = [name for name in exercise.functions if name not in missing]
+    python = python_with_pytest()
+    for number, (says, tests) in enumerate(stages_of(exercise, written), 1):
+        outcome = run(python, directory, tests)
+        out.write(f"{number}. {says}: {'green' if outcome.green else 'RED'}, {outcome.summary}\n")
+        out.flush()
+        if not outcome.green:
+            for test, reason in outcome.failures.items():
+                out.write(f"      {test.rpartition('::')[2]}\n")
+                out.write(f"         {textwrap.shorten(reason, LONGEST_LINE, placeholder=' ...')}\n")
+            if exercise.name in MODULES:
+                out.write(story_of_a_run(directory))
+            first = next(iter(outcome.failures), tests[0])
+            out.write(f"\nTo see more:\n   {lines_to_type(python, directory, '-x', first)}\n")
+            return False
+    if missing:
+        line = functions[missing[0]].lineno if missing[0] in functions else "it is gone"
+        out.write(f"Not written yet: {len(missing)} of {len(exercise.functions)}. Next:\n")
+        out.write(f"   {missing[0]}, {path}:{line}\n")
+    return not missing
+
+
+def story_of_a_run(directory: Path) -> str:
+    """Return the story of a run that goes wrong with a learner's module, and the function to blame; or nothing."""
+    command = [sys.executable, "-m", SEARCH, str(directory.resolve())]
+    with suppress(subprocess.TimeoutExpired):  # an endless loop: then the failed test must do
+        return subprocess.run(command, cwd=PROJECT, capture_output=True, text=True, timeout=SEARCH_PATIENCE).stdout
+    return ""
+
+
+def stages_of(exercise: Exercise, written: Sequence[str]) -> list[tuple[str, list[str]]]:
+    """Return the stages in their order, each with a title and its tests."""
+    marked, groups = marked_tests(), {rule.group for rule in exercise.rules}
+    functions = {f"raft_threads.{exercise.module}.{name}" for name in written}
+    own = [test for rule in exercise.rules if rule.function in functions for test in marked.get(rule.id, ())]
+    same_part = [test for rule in RULES.values() if rule.group in groups for test in marked.get(rule.id, ())]
+    files = sorted({test.partition("::")[0] for test in same_part})
+    stages = {
+        "the tests of what you wrote": [test for test in dict.fromkeys(own) if test.startswith("tests/paper/")],
+        "all tests of this part of the paper": [path for path in files if path.startswith("tests/paper/")],
+        "whole servers in virtual time": [path for path in files if path.startswith("tests/cluster/")],
+    }
+    return [(says, tests) for says, tests in stages.items() if written and tests]
+
+
+def pytest_with(python: str, directory: Path, *arguments: str) -> list[str]:
+    """Return the command that runs tests with the functions in `directory`."""
+    return [python, "-m", "pytest", "-p", PLUGIN, f"--written={directory.resolve()}", *arguments]
+
+
+def lines_to_type(python: str, directory: Path, *arguments: str) -> str:
+    """Return that command as a learner can type it. If they are not in the project, a line before it leads there."""
+    in_venv = Path(python) == PROJECT / PYTHON_IN_VENV
+    command = to_type(pytest_with(PYTHON_IN_VENV if in_venv else python, directory, *arguments))
+    return command if Path.cwd() == PROJECT else f"{to_type([ENTER, str(PROJECT)])}\n   {command}"
+
+
+def run(python: str, directory: Path, tests: Sequence[str]) -> Outcome:
+    """Run `tests` with the functions in `directory`."""
+    environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
+    environment["COLUMNS"] = "400"  # or pytest would cut the reasons short
+    options = ["-m", "not soak and not beyond_the_paper", "-p", "no:cacheprovider", "-q", "--tb=no"]
+    options += [f"--maxfail={MOST_FAILURES}", "--processes=1"]  # always the same failures, in the same order
+    command = pytest_with(python, directory, *options, *tests)
+    try:
+        done = subprocess.run(command, cwd=PROJECT, env=environment, capture_output=True, text=True, timeout=PATIENCE)
+    except subprocess.TimeoutExpired:
+        return Outcome(False, f"the tests were still running after {PATIENCE} s", {})
+    lines = done.stdout.splitlines()
+    counts = [line.strip("= ") for line in lines if re.search(r"\d+ (passed|failed|error)", line)]
+    if not counts:
+        trouble = (done.stderr or done.stdout).strip().splitlines() or ["pytest says nothing"]
+        return Outcome(False, f"pytest could not run them: {trouble[-1]}", {})
+    # A test that was skipped has not passed.
+    green = done.returncode == 0 and re.match(r"\d+ passed(, \d+ deselected)? in ", counts[-1]) is not None
+    return Outcome(green, counts[-1], failures_in(lines))
+
+
+def failures_in(lines: Sequence[str]) -> dict[str, str]:
+    """Return the failed tests and pytest's reasons. A test with several parameters appears once."""
+    found = (re.match(r"(?:FAILED|ERROR) ([^ \[]+)(?:\[.*?\])?(?: - (.*))?$", line) for line in lines)
+    return {match[1]: match[2] or "" for match in found if match}

@@ -1,0 +1,76 @@
+"""Makes scratch copies: the project's files, without the functions of an exercise."""
+
+from __future__ import annotations
+
+import json
+import shutil
+from pathlib import Path
+
+from raft_threads.learn.exercises.exercise import (
+    NOTE,
+    PROJECT,
+    Exercise,
+    ExerciseError,
+    emptied,
+    exercise_named,
+    functions_of,
+)
+
+COPIED = ("raft_threads", "tests", ".vscode", "run_demo.py", "setup.cfg", "pyproject.toml")
+
+
+def make_scratch(exercise: Exercise, directory: Path) -> None:
+    """Make a scratch copy for `exercise`. Raises ExerciseError if it cannot, and leaves nothing behind."""
+    if directory.exists() and (not directory.is_dir() or any(directory.iterdir())):
+        raise ExerciseError(f"{directory} is not empty; name a directory that is new or empty")
+    if PROJECT in directory.resolve().parents:
+        raise ExerciseError(f"{directory} is inside the project; name a directory elsewhere")
+    try:
+        fill(directory, exercise)
+    except OSError as error:
+        shutil.rmtree(directory, ignore_errors=True)
+        # `copytree` lists all its failures, each as text like "[Errno 28] No space left on device: 'one' -> 'other'".
+        first = str(error.args[0][0][2] if isinstance(error, shutil.Error) else error)
+        reason = first.partition("] ")[2].partition(": ")[0]
+        raise ExerciseError(f"cannot copy the project to {directory}: {reason}") from error
+
+
+def fill(directory: Path, exercise: Exercise) -> None:
+    """Copy the project, without the functions of `exercise`, and note the exercise's name."""
+    directory.mkdir(parents=True, exist_ok=True)
+    for part in COPIED:
+        if (PROJECT / part).is_dir():
+            unwanted = shutil.ignore_patterns("__pycache__", ".*_cache")
+            shutil.copytree(PROJECT / part, directory / part, ignore=unwanted)
+        elif (PROJECT / part).exists():
+            shutil.copy2(PROJECT / part, directory / part)
+    text = (PROJECT / exercise.path).read_text(encoding="utf-8")
+    (directory / exercise.path).write_text(emptied(text, exercise.functions), encoding="utf-8")
+    note = {"exercise": exercise.name, "functions": exercise.functions, "project": str(PROJECT)}
+    (directory / NOTE).write_text(json.dumps(note) + "\n", encoding="utf-8")
+
+
+def exercise_in(directory: Path) -> Exercise:
+    """Return the exercise of a scratch copy. Raises ExerciseError if `directory` is not one.
+
+    If an earlier release made the copy, leave out the functions that it did not have.
+    """
+    if not directory.is_dir():
+        raise ExerciseError(f"there is no directory {directory}")
+    try:
+        note = json.loads((directory / NOTE).read_text(encoding="utf-8"))
+        exercise = exercise_named(str(note["exercise"]))
+    except (OSError, ValueError, KeyError, TypeError) as error:
+        raise ExerciseError(f"{directory} is not a scratch copy: it has no {NOTE} with an exercise") from error
+    there = note.get("functions") or functions_of(directory / exercise.path)
+    functions = tuple(name for name in exercise.functions if name in there)
+    return exercise._replace(functions=functions or exercise.functions)
+
+
+def refuse_unless_project() -> None:
+    """Raise ExerciseError if this is a scratch copy or an installed package, and not the whole project."""
+    if (PROJECT / NOTE).exists():
+        project = json.loads((PROJECT / NOTE).read_text(encoding="utf-8"))["project"]
+        raise ExerciseError(f"this is a scratch copy itself; start the run_demo.py in {project}")
+    if not (PROJECT / "tests").is_dir():
+        raise ExerciseError(f"there are no tests in {PROJECT}; exercises need the whole project, not only the package")

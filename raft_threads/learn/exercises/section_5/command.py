@@ -1,0 +1,80 @@
+"""`run_demo.py exercise raft DIR`, and `check`, `run` and `solution` for what is written there."""
+
+from __future__ import annotations
+
+import importlib
+import sys
+from bdb import BdbQuit
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Optional
+
+from raft_threads.learn.clusters import process_cluster as cluster
+from raft_threads.learn.exercises.exercise import NOTE, ExerciseError
+from raft_threads.learn.exercises.section_5 import check_stages
+from raft_threads.learn.exercises.section_5.bridge import Bridge
+from raft_threads.learn.exercises.section_5.check_stages import typed
+from raft_threads.learn.exercises.section_5.checked_calls import Functions
+from raft_threads.learn.exercises.section_5.raft_file import NAME, RaftFile, blank, stages
+from raft_threads.learn.exercises.section_5.raft_file import SOLUTION as SOLVED
+from raft_threads.learn.rules.rule import replaced
+
+RAFT, CHECK, RUN, SOLUTION = "raft", "check", "run", "solution"
+SAYS = "write all of §5, in one file, in an evening"
+
+
+def main(what: str, where: Optional[Path], name: Optional[str], command: Sequence[str]) -> Optional[int]:
+    """Run `exercise WHAT WHERE NAME` if it is about a learner's raft.py; return the exit code, or None if it is not.
+
+    `command` is what `run` runs. Raises ExerciseError.
+    """
+    directory = where or Path()
+    if what == RAFT:
+        begin(directory)
+        return 0
+    if what == RUN:
+        return run(directory, command)
+    if what == SOLUTION and str(where) == RAFT:
+        print(SOLVED.read_text(encoding="utf-8"), end="")
+        return 0
+    is_theirs = (directory / NAME).exists() and not (directory / NOTE).exists()
+    if what == CHECK and (name == RAFT or (name is None and is_theirs)):
+        return 0 if check(directory) else 1
+    return None
+
+
+def begin(directory: Path) -> None:
+    """Make DIR/raft.py, and print the next steps."""
+    path = directory / NAME
+    if (directory / NOTE).exists():
+        raise ExerciseError(f"{directory} has another exercise; name a new directory")
+    directory.mkdir(parents=True, exist_ok=True)
+    try:
+        with path.open("x", encoding="utf-8") as file:
+            file.write(blank())
+    except FileExistsError as error:
+        raise ExerciseError(f"there is already a {path}; it stays as it is") from error
+    first = stages()[0].functions[0]
+    print(f"{path} has {sum(len(stage.functions) for stage in stages())} functions for you to write. Begin here:")
+    print(f"   {first}, {RaftFile(directory).line_of(first)}")
+    print("Read §5.1, §5.2 and Figure 2. Then check what you wrote, as often as you like:")
+    print(f"   {typed('check', str(directory))}")
+
+
+def check(directory: Path) -> bool:
+    """Check DIR/raft.py; return whether all of it is right."""
+    try:
+        return check_stages.check(directory, sys.stdout)
+    except BdbQuit as error:
+        raise ExerciseError("stopped in the debugger") from error
+
+
+def run(directory: Path, command: Sequence[str]) -> int:
+    """Run another command, like `lab`, with the learner's servers; return its exit code."""
+    if not command or command[0] == "exercise":
+        raise ExerciseError("name what to run: lab, story, figure-8, shell, or another one of run_demo.py --list")
+    functions = Functions(RaftFile(directory))
+    functions.use(functions.file.written)
+    program = ["-m", __package__, str(directory.resolve())]  # for servers that are processes
+    with functions.watchdog.on_duty(), Bridge(functions).in_place(), replaced(cluster, "PROGRAM", program):
+        return int(importlib.import_module("raft_threads.__main__").main_of_demo(list(command)))

@@ -1,0 +1,124 @@
+"""Asks on a terminal or a pipe, says whether an answer is right and why, and keeps the score."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Iterator, Sequence
+from functools import partial
+from typing import Callable, NamedTuple, Optional, TextIO
+
+from raft_threads.cli.paragraphs import MARGIN, continued, wrapped
+from raft_threads.learn.quiz.question import Block, Choice, Question
+from raft_threads.learn.quiz.questions_on_commitment import how_far_a_leader_commits
+from raft_threads.learn.quiz.questions_on_elections import who_can_win, who_votes
+from raft_threads.learn.quiz.questions_on_followers import what_a_follower_does
+from raft_threads.learn.quiz.questions_on_logs import which_logs_occur
+from raft_threads.learn.quiz.questions_on_losses import what_is_lost
+from raft_threads.learn.rules import RULES
+from raft_threads.learn.rules.find_code_and_tests import place_of
+
+ENDS = frozenset({"q", "quit", "exit"})
+
+
+class Topic(NamedTuple):
+    """Something to ask about; `make` returns a new question, and works out its answer."""
+
+    asks: str
+    sections: str
+    make: Callable[[random.Random], Question]
+
+
+TOPICS: dict[str, Topic] = {
+    "votes": Topic("who votes for a candidate", "§5.2, §5.4.1", who_votes),
+    "election": Topic("who can win the next election", "§5.4.1", who_can_win),
+    "follower": Topic("what a follower does with an AppendEntries", "§5.3", what_a_follower_does),
+    "logs": Topic("which logs can occur", "§5.3, §5.4.1", which_logs_occur),
+    "commit": Topic("how far a leader commits", "§5.3, §5.4.2", how_far_a_leader_commits),
+    "without": Topic("what is lost without a rule", "Fig. 3", what_is_lost),
+}
+# Parts of the last topic. The quiz asks about them only if `--topic` names them.
+SECTIONS = {"safe": "§5.4", "joint": "§6", "snapshot": "§7", "session": "§8"}
+TOPICS.update(
+    (name, Topic(f"what is lost without a rule of {section}", section, partial(what_is_lost, section=section)))
+    for name, section in SECTIONS.items()
+)
+
+
+class Ended(Exception):
+    """The input is at its end, or the player has typed q."""
+
+
+def draw_question(seed: object, number: int, topic: str) -> Question:
+    """Return question `number` of the quiz `seed`: the same each time."""
+    return TOPICS[topic].make(random.Random(f"{seed} {number} {topic}"))
+
+
+def topics_for(seed: object, topics: Sequence[str]) -> Iterator[str]:
+    """Yield topics forever; each of `topics` once before any of them again."""
+    dice = random.Random(f"{seed} topics")
+    while True:
+        yield from dice.sample(topics, len(topics))
+
+
+class Quiz:
+    """Asks `questions` questions of `topics`, reading answers from `keys` and writing to `out`."""
+
+    def __init__(self, seed: object, questions: int, topics: Sequence[str], keys: TextIO, out: TextIO) -> None:
+        self._seed = seed
+        self._questions = questions
+        self._topics = topics
+        self._keys = keys
+        self._say = partial(print, sep="\n", file=out, flush=True)
+        self.answered = 0
+        self.right = 0
+
+    def run(self) -> None:
+        """Ask all questions. Raises Ended when the answers end before."""
+        introduction = (
+            "Type ? if you don't know, and q to end. The answers aren't written down anywhere: the servers' own rules "
+            f"work them out. `--seed {self._seed}` asks the same questions again."
+        )
+        self._say(*wrapped(introduction))
+        for number, topic in zip(range(1, self._questions + 1), topics_for(self._seed, self._topics)):
+            about, question = TOPICS[topic], draw_question(self._seed, number, topic)
+            self._say("", f"== Question {number} of {self._questions}: {about.asks}  [{about.sections}]")
+            self._ask(question)
+
+    def _ask(self, question: Question) -> None:
+        self._show(question.asked)
+        if isinstance(question.answers, Choice) and question.answers.options:
+            self._show([options_of(question.answers)])
+        answer = self._answer_to(question)
+        self.answered += 1
+        self.right += answer == question.answers.right
+        verdict = "Right" if answer == question.answers.right else "The answer is" if answer is None else "Wrong. It is"
+        self._show([f"{verdict}: {question.answers.right}.", *question.why, ["Read:"]])
+        for rule in map(RULES.__getitem__, question.rules):  # never wrapped: the places are to be copied
+            place = place_of(rule.function)
+            self._say(f"{MARGIN}  {rule.id} ({rule.read}), {place.path}:{place.line}")
+
+    def _answer_to(self, question: Question) -> Optional[str]:
+        """Return the answer, None if the player doesn't know it; ask again until it can be understood."""
+        while True:
+            self._say(f"\n{MARGIN}Your answer ({question.answers.hint}):", end=" ")
+            text = self._keys.readline()
+            if not self._keys.isatty():
+                self._say(text.strip())
+            if not text or text.strip().lower() in ENDS:
+                raise Ended
+            answer = question.answers.understand(text)
+            if answer is not None or text.strip() == "?":
+                return answer
+            self._say(*wrapped(f"Please type {question.answers.hint} (or ? or q)."))
+
+    def _show(self, blocks: Sequence[Block]) -> None:
+        for block in blocks:
+            self._say("", *(wrapped(block) if isinstance(block, str) else continued(block)))
+
+
+def options_of(answers: Choice) -> list[str]:
+    """Return the options with their letters; there is an empty line between options of several lines."""
+    lines: list[str] = []
+    for letter, (first, *others) in zip(answers.labels, answers.options):
+        lines += [*([""] if lines and others else []), f"{letter}  {first}", *(f"   {line}" for line in others)]
+    return lines

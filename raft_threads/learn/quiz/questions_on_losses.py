@@ -1,0 +1,38 @@
+"""Questions on what is lost without a rule: the schedules of `run_demo.py break` (Fig. 3)."""
+
+from __future__ import annotations
+
+import random
+
+from raft_threads.learn.quiz.question import Question, one_of
+from raft_threads.learn.rules import RULES
+from raft_threads.learn.rules.play_schedule import first_loss, run
+
+# What a run without some rule can lose: the properties of Fig. 3, and three others.
+LOSSES = sorted({rule.loses for rule in RULES.values() if rule.loses})
+
+
+def what_is_lost(dice: random.Random, section: str = "") -> Question:
+    """Ask what a run without a rule of `section` loses first; each property is as likely."""
+    rules = [rule for rule in RULES.values() if rule.loses and f", {section}" in f", {rule.read}"]
+    property = dice.choice(sorted({rule.loses for rule in rules}))
+    rule = dice.choice([rule for rule in rules if rule.loses == property])
+    assert rule.schedule is not None
+    outcome = first_loss(rule)
+    assert outcome.lost is not None, rule.id
+    return Question(
+        [
+            f"One rule is missing ({rule.read}): {rule.says}",
+            f"What happens instead: {rule.does}",
+            f"A run: {rule.schedule.story}",
+            "What is lost first? (Liveness: the cluster no longer makes progress. Linearizability: clients see results "
+            "that no order of their operations explains. Persistence: a server loses what it has acknowledged.)",
+        ],
+        one_of(LOSSES, outcome.lost.property),
+        [
+            f"{outcome.lost.property} is lost: {outcome.lost.detail}.",
+            f"With the rule nothing is lost: {run(rule.schedule, seed=outcome.seed).ending}",
+            f"To see both runs: python3 run_demo.py break {rule.id}",
+        ],
+        [rule.id],
+    )

@@ -1,0 +1,265 @@
+"""Fig. 2, the boxes RequestVote RPC and AppendEntries RPC: what a receiver does."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from raft_threads import election, replication, state_machine
+from raft_threads.learn.checks.properties import (
+    ELECTION_SAFETY,
+    LEADER_COMPLETENESS,
+    LIVENESS,
+    LOG_MATCHING,
+    STATE_MACHINE_SAFETY,
+)
+from raft_threads.learn.rules.rule import Rule, replaced, schedule
+from raft_threads.log import Log, LogEntry
+from raft_threads.messages import AppendEntries, AppendEntriesReply, RequestVote
+from raft_threads.state import State
+
+if TYPE_CHECKING:
+    from raft_threads.learn.rules.directed_cluster import DirectedCluster
+
+_grants_vote = election.grants_vote
+_handle_append_entries = replication.handle_append_entries
+
+
+@schedule(LIVENESS)
+def an_old_request_arrives_late(cluster: DirectedCluster) -> str:
+    """n3's RequestVote of term 2 reaches n2 in term 3, just before n1 asks n2 for its vote in term 3."""
+    cluster.begin("n2")
+    for candidate in ("n1", "n3"):
+        cluster.hold(candidate, "n2", kind=RequestVote)
+    cluster.cut_one_way([("n1", "n3"), ("n3", "n1")])
+    cluster.start_election("n3")
+    cluster.crash("n3")
+    cluster.start_election("n1", tries=2)
+    cluster.run_until(lambda: len(cluster.network.held("n1", "n2")) == 2, "n1 asks n2 for its vote in term 3")
+    cluster.network.release("n3", "n2")
+    cluster.run_for(0.01)
+    cluster.network.release("n1", "n2")
+    cluster.run_until(lambda: cluster.leads("n1"), "n1, the only candidate of term 3, is elected", 0.1)
+    return "n1 was elected in term 3, with the vote of n2."
+
+
+@Rule(
+    "F2.RequestVote.1",
+    "§5.1",
+    "Refuse a candidate whose term is older than ours.",
+    why="A server has one vote per term. A late request from an old election must not use up the current one.",
+    function="raft_threads.election.grants_vote",
+    schedule=an_old_request_arrives_late,
+)
+def vote_in_any_term(state: State, request: RequestVote) -> bool:
+    """A candidate of an older term gets the vote of the current term."""
+    return _grants_vote(state, request._replace(term=state.current_term))
+
+
+@schedule(ELECTION_SAFETY)
+def two_ask_one_voter(cluster: DirectedCluster) -> str:
+    """n1 is elected with the vote of n2. Then n3, which does not know that, asks n2 in the same term."""
+    cluster.connect_only("n1", "n2")
+    cluster.hold("n1", "n2", kind=AppendEntries)
+    cluster.start_election("n1")
+    cluster.connect_only("n2", "n3")
+    cluster.start_election("n3")
+    return "n2 had already voted for n1, and did not vote for n3."
+
+
+@Rule(
+    "F2.RequestVote.2",
+    "§5.2, §5.4.1",
+    "Vote for the candidate if we have not voted for another one in this term, and its log is at least as up-to-date "
+    "as ours.",
+    why="The first condition allows one winner per term. The second one gives the winner every committed entry.",
+    function="raft_threads.election.grants_vote",
+    schedule=two_ask_one_voter,
+)
+def vote_for_every_candidate(state: State, request: RequestVote) -> bool:
+    """A server votes for every candidate of its term."""
+    return not election.is_stale(state, request.term)
+
+
+@Rule(
+    "F2.RequestVote.2.1",
+    "§5.2",
+    "Vote once per term: for the first candidate that asks, and for the same one if it asks again.",
+    why="Two majorities have a server in common. If each server votes once, only one candidate can get a majority.",
+    function="raft_threads.election.has_not_voted_for_another",
+    schedule=two_ask_one_voter,
+)
+def vote_again(state: State, candidate_id: str) -> bool:
+    """A server votes as often as it is asked."""
+    return True
+
+
+@schedule(LEADER_COMPLETENESS)
+def a_candidate_misses_an_entry(cluster: DirectedCluster) -> str:
+    """n1 commits an entry with n2, and is cut off. n3, which does not have the entry, starts an election."""
+    cluster.connect_only("n1", "n2")
+    cluster.start_election("n1")
+    cluster.reach("n1", commit_index=1)
+    cluster.connect_only("n2", "n3")
+    cluster.start_election("n3", tries=2)
+    return "n2 did not vote for n3: its own log is more up-to-date."
+
+
+@Rule(
+    "F2.RequestVote.2.2",
+    "§5.4.1",
+    "A log is at least as up-to-date as ours if its last entry has a later term, or the same term and no lower index.",
+    why="A majority stores each committed entry. So every majority of voters has a server that refuses a candidate "
+    "without it.",
+    function="raft_threads.election.is_at_least_as_up_to_date",
+    schedule=a_candidate_misses_an_entry,
+)
+def accept_any_log(log: Log, last_log_index: int, last_log_term: int) -> bool:
+    """A voter does not look at the candidate's log."""
+    return True
+
+
+# AppendEntries
+
+
+@schedule(LEADER_COMPLETENESS)
+def a_deposed_leader_is_heard_late(cluster: DirectedCluster) -> str:
+    """n1's entry 2 of term 1 reaches n3 late: n2 has been elected, and has committed another entry 2 with n3."""
+    cluster.begin("n1")
+    cluster.hold("n1", "n3", entry=2)
+    cluster.cut_one_way([("n1", "n2"), ("n2", "n1")])
+    cluster.propose(b"lost", via="n1")
+    cluster.run_until(lambda: bool(cluster.network.held("n1", "n3")), "n1 sends entry 2 to n3")
+    cluster.cut_one_way([("n3", "n1")])
+    cluster.start_election("n2")
+    cluster.reach("n2", commit_index=2)
+    cluster.network.release("n1", "n3")
+    cluster.run_for(0.01)
+    cluster.connect_only("n1", "n3")
+    cluster.run_until(lambda: not cluster.leads("n1"), "n1 learns of term 2")
+    cluster.start_election("n1")
+    return "n3 refused the entry of term 1, kept the committed one, and did not vote for n1."
+
+
+@Rule(
+    "F2.AppendEntries.1",
+    "§5.1",
+    "Refuse a request from a leader whose term is older than ours.",
+    why="That leader has been replaced, and may not know it. Its entries may conflict with committed ones.",
+    function="raft_threads.replication.handle_append_entries",
+    schedule=a_deposed_leader_is_heard_late,
+)
+def follow_any_term(state: State, request: AppendEntries) -> AppendEntriesReply:
+    """A follower accepts entries from a leader of any term."""
+    with replaced(election, "is_stale", lambda state, term: False):
+        return _handle_append_entries(state, request)
+
+
+def leave_a_leader_behind(cluster: DirectedCluster) -> None:
+    """n1 appends an entry 2 that no other server gets. n2 is elected without n1, and commits another entry 2."""
+    cluster.begin("n1")
+    cluster.isolate("n1")
+    cluster.propose(b"lost", via="n1")
+    cluster.start_election("n2")
+    cluster.reach("n2", last_applied=2)
+
+
+@schedule(LOG_MATCHING)
+def a_third_leader_continues(cluster: DirectedCluster) -> str:
+    """n1 has an entry 2 that no other server has. When it is back, n3 leads, and sends entry 3 first."""
+    leave_a_leader_behind(cluster)
+    cluster.reach("n3", last_index=2)
+    cluster.start_election("n3")
+    cluster.heal()
+    cluster.run_until(lambda: cluster.terms_of("n1") == cluster.terms_of("n3"), "n1's log is like n3's")
+    return "n1 refused entry 3, because its entry 2 is of another term. Then it got both from n3."
+
+
+@Rule(
+    "F2.AppendEntries.2",
+    "§5.3",
+    "Refuse the entries unless our log has an entry at prev_log_index whose term is prev_log_term.",
+    why="This is the consistency check. Logs with an entry in common then have all earlier ones in common.",
+    function="raft_threads.replication.matches_previous_entry",
+    schedule=a_third_leader_continues,
+)
+def skip_the_consistency_check(log: Log, prev_log_index: int, prev_log_term: int) -> bool:
+    """A follower appends entries whatever comes before them in its log."""
+    return True
+
+
+@Rule(
+    "F2.AppendEntries.3",
+    "§5.3",
+    "If an existing entry conflicts with a new one (same index, different term), delete it and all that follow it.",
+    why="An earlier leader created it, and could not commit it. The log of the current leader decides.",
+    function="raft_threads.replication.delete_conflicting_entries",
+    schedule=a_third_leader_continues,
+)
+def delete_nothing(log: Log, entries: Sequence[LogEntry]) -> None:
+    """A follower keeps entries that conflict with the leader's."""
+
+
+@schedule(LEADER_COMPLETENESS)
+def a_short_message_arrives_after_a_longer_one(cluster: DirectedCluster) -> str:
+    """n1 sends entry 1 to n2, and later entries 1 and 2. The later message arrives first, and n1 commits both."""
+    cluster.connect_only("n1", "n2")
+    cluster.hold("n1", "n2", kind=AppendEntries)
+    cluster.start_election("n1")
+    cluster.propose(state_machine.put_command("x", "1"), via="n1")
+    cluster.release_entry("n1", "n2", 2)
+    cluster.reach("n1", commit_index=2)
+    cluster.network.release("n1", "n2")
+    cluster.connect_only("n2", "n3")
+    cluster.run_for(0.01)
+    cluster.start_election("n2")
+    return "n2 already had entry 1, and did not change its log. It was elected with both entries."
+
+
+@Rule(
+    "F2.AppendEntries.4",
+    "§5.3",
+    "Append the new entries that are not in the log yet.",
+    why="Messages can arrive late, or twice. An old one must not delete entries that were acknowledged since.",
+    function="raft_threads.replication.append_new_entries",
+    schedule=a_short_message_arrives_after_a_longer_one,
+)
+def end_the_log_with_the_message(log: Log, entries: Sequence[LogEntry]) -> None:
+    """A follower replaces all that its log has from the first new entry on, even if its log is longer."""
+    if entries:
+        log.delete_from(entries[0].index)
+    for entry in entries:
+        log.append(entry)
+
+
+def hear_an_empty_heartbeat(cluster: DirectedCluster, leader: str) -> None:
+    """n1 is back. It gets a heartbeat without entries from `leader`, and then all that it lacks."""
+    with replaced(replication, "entries_to_send", lambda log, first_index, max_entries, max_bytes: ()):
+        cluster.heal()
+        cluster.run_until(lambda: cluster.state("n1").leader_id == leader, f"n1 hears from {leader}")
+        cluster.run_for(0.01)
+    cluster.reach("n1", last_applied=2)
+
+
+@schedule(STATE_MACHINE_SAFETY)
+def heartbeats_are_empty(cluster: DirectedCluster) -> str:
+    """n1 has an entry 2 that no other server has. It learns that n2's entry 2 is committed before it gets that entry.
+
+    Until then n2's heartbeats are empty, as in Fig. 2. Ours carry entries, if there are any.
+    """
+    leave_a_leader_behind(cluster)
+    hear_an_empty_heartbeat(cluster, "n2")
+    return "n1 committed only what n2 had sent, and applied n2's entry 2."
+
+
+@Rule(
+    "F2.AppendEntries.5",
+    "§5.3",
+    "If leader_commit is higher than commit_index, raise commit_index to it, but not past the last new entry.",
+    why="Our log matches the leader's up to the last new entry. Later entries may be left over from an earlier leader.",
+    function="raft_threads.replication.follow_leader_commit",
+    schedule=heartbeats_are_empty,
+)
+def commit_past_the_new_entries(state: State, leader_commit: int, last_new: int) -> None:
+    """A follower commits up to leader_commit, whatever its log has there."""
+    state.commit_index = max(state.commit_index, leader_commit)

@@ -1,0 +1,446 @@
+"""Fig. 2, Rules for Servers: All Servers, Followers, Candidates, Leaders."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from raft_threads import election, replication, state_machine
+from raft_threads.learn.checks.properties import (
+    ELECTION_SAFETY,
+    LEADER_COMPLETENESS,
+    LINEARIZABILITY,
+    LIVENESS,
+    STATE_MACHINE_SAFETY,
+)
+from raft_threads.learn.rules.rule import Rule, schedule
+from raft_threads.learn.rules.server_names import carries
+from raft_threads.learn.simulation.timings import PAPER
+from raft_threads.log import LogEntry
+from raft_threads.messages import AppendEntries, AppendEntriesReply, Reply, Request, RequestVote
+from raft_threads.server.election_thread import ElectionThread
+from raft_threads.server.handlers import RequestHandlers
+from raft_threads.server.monitor import NEVER
+from raft_threads.server.network.client_messages import OutcomeUnknown
+from raft_threads.server.network.transport import RequestRefused
+from raft_threads.server.node import Node
+from raft_threads.server.options import Options
+from raft_threads.server.peer_thread import PeerThread
+from raft_threads.server.waiting_clients import Proposal
+from raft_threads.state import Role, State
+from raft_threads.timing import Timing
+
+if TYPE_CHECKING:
+    from raft_threads.learn.rules.directed_cluster import DirectedCluster
+
+_begin_election = election.begin_election
+_recognize_leader = replication.recognize_leader
+_append_entries_request = replication.append_entries_request
+_due_at = ElectionThread.due_at
+_work = PeerThread.work
+
+# All Servers
+
+
+@schedule(STATE_MACHINE_SAFETY)
+def an_entry_does_not_leave_its_leader(cluster: DirectedCluster) -> str:
+    """n1 commits its first entry, and has a second one that no other server gets. Then n2 is elected."""
+    cluster.hold("n1", "n2", "n3", entry=2)
+    cluster.start_election("n1")
+    cluster.propose(b"lost", via="n1")
+    cluster.reach("n1", last_applied=1)
+    cluster.isolate("n1")
+    cluster.start_election("n2")
+    cluster.reach("n2", last_applied=2)
+    return "n1 applied only its first entry: the second one was not committed."
+
+
+@Rule(
+    "F2.AllServers.1",
+    "§5.3",
+    "Apply the committed entries to the state machine, in the order of the log, each one once.",
+    why="State machines that execute the same commands in the same order reach the same state.",
+    function="raft_threads.replication.entries_to_apply",
+    schedule=an_entry_does_not_leave_its_leader,
+)
+def apply_the_whole_log(state: State, max_entries: int) -> list[LogEntry]:
+    """A server applies all entries in its log, committed or not."""
+    return state.log.entries_between(state.last_applied + 1, state.last_applied + max_entries)
+
+
+@schedule(ELECTION_SAFETY)
+def a_leader_learns_of_a_newer_term(cluster: DirectedCluster) -> str:
+    """n1 leads term 1. n2 starts an election in term 2, and n1 learns of that term."""
+    cluster.begin("n1")
+    cluster.hold("n1", "n2", kind=AppendEntries)
+    cluster.start_election("n2")
+    return "n1 stepped down, and n2 is the only leader of term 2."
+
+
+@Rule(
+    "F2.AllServers.2",
+    "§5.1",
+    "If a request or a reply has a newer term than ours, adopt that term and become a follower.",
+    why="A newer term means a newer election. A leader or candidate of an older term is out of date.",
+    function="raft_threads.election.adopt_newer_term",
+    schedule=a_leader_learns_of_a_newer_term,
+)
+def keep_the_role(state: State, term: int) -> None:
+    """A leader adopts a newer term, but does not step down."""
+    if term > state.current_term:
+        state.current_term = term
+        state.voted_for = None
+        if state.role is not Role.LEADER:
+            state.leader_id = None
+
+
+# Followers
+
+
+@schedule(LIVENESS)
+def one_candidate(cluster: DirectedCluster) -> str:
+    """All servers are up and connected. n1 starts an election."""
+    cluster.time_out("n1")
+    cluster.run_until(lambda: cluster.leads("n1"), "n1, the only candidate, is elected", 0.1)
+    return "n1 was elected."
+
+
+@Rule(
+    "F2.Followers.1",
+    "§5.1, §5.2",
+    "Answer the requests of candidates and leaders.",
+    why="Without answers there is no majority: no leader is elected, and no entry is committed.",
+    function="raft_threads.server.handlers.RequestHandlers.handle",
+    schedule=one_candidate,
+)
+def answer_nothing(self: RequestHandlers, peer: str, request: Request) -> Reply:
+    """No server answers a request."""
+    raise RequestRefused("no answer")
+
+
+@schedule(LIVENESS, timing=PAPER)
+def a_leader_sends_heartbeats(cluster: DirectedCluster) -> str:
+    """All servers are up and connected, and one of them is the leader."""
+    leader = cluster.wait_for_leader()
+    cluster.must_keep_leading(leader, "all servers are up and connected", 2.0)
+    return f"{leader} remained leader."
+
+
+@Rule(
+    "F2.Followers.2",
+    "§5.2",
+    "Start an election if, for an election timeout, we have neither heard from the current leader nor granted a vote.",
+    why="A silent leader may have crashed. An election under a healthy leader would only disrupt it.",
+    function="raft_threads.election.restarts_election_timer",
+    schedule=a_leader_sends_heartbeats,
+)
+def ignore_signs_of_life(reply: Reply, request_term: int) -> bool:
+    """A follower's election timeout elapses even if it hears from a leader."""
+    return False
+
+
+# Candidates
+
+
+@schedule(LIVENESS, timing=PAPER)
+def votes_are_split(cluster: DirectedCluster) -> str:
+    """No server is connected until all have voted for themselves. Then the network is repaired."""
+    cluster.partition(*([server] for server in cluster.servers))
+    cluster.run_until(
+        lambda: all(cluster.state(each).voted_for for each in cluster.servers), "all servers are candidates", 1.0
+    )
+    cluster.heal()
+    cluster.run_until(lambda: any(map(cluster.leads, cluster.servers)), "a leader is elected", 2.0)
+    return f"{cluster.wait_for_leader()} was elected in a later term."
+
+
+@Rule(
+    "F2.Candidates.1",
+    "§5.2",
+    "On becoming a candidate, start an election: the four points below.",
+    why="Every server waits for a leader. Without an election there is none.",
+    function="raft_threads.server.election_thread.ElectionThread.start_election",
+    schedule=votes_are_split,
+)
+def wait_again(self: ElectionThread) -> None:
+    """When its election timeout elapses, a server waits for the next one."""
+    self.restart_timer()
+
+
+@schedule(ELECTION_SAFETY)
+def a_candidate_in_a_term_that_has_a_leader(cluster: DirectedCluster) -> str:
+    """n1 is elected with the vote of n2. Then n2 starts an election, and n3 has not voted yet."""
+    cluster.connect_only("n1", "n2")
+    cluster.hold("n1", "n2", kind=AppendEntries)
+    cluster.start_election("n1")
+    cluster.connect_only("n2", "n3")
+    cluster.start_election("n2")
+    return "n2 was elected in term 2. n1 is the only leader of term 1."
+
+
+@Rule(
+    "F2.Candidates.1.1",
+    "§5.2",
+    "Increment current_term.",
+    why="The old term may already have a leader, and servers have already cast their votes in it.",
+    function="raft_threads.election.begin_election",
+    schedule=a_candidate_in_a_term_that_has_a_leader,
+)
+def keep_the_term(state: State, told_to_stand: bool = False) -> None:
+    """A candidate starts an election in its current term."""
+    term = max(1, state.current_term)  # in term 0 there are no elections
+    _begin_election(state, told_to_stand)
+    state.current_term = term
+
+
+@schedule(ELECTION_SAFETY)
+def two_candidates_in_one_term(cluster: DirectedCluster) -> str:
+    """n1 and n2 are candidates in term 1. n3 votes for n1. Before n1 learns that, n2 asks n1 for its vote."""
+    cluster.hold("n1", "n2")
+    cluster.hold("n3", "n1")
+    cluster.start_election("n1")
+    cluster.network.hold("n1", "n2", lambda message: isinstance(message, (AppendEntries, RequestVote)))
+    cluster.hold("n2", "n1", kind=AppendEntries)
+    cluster.start_election("n2")
+    cluster.network.release("n3", "n1")
+    cluster.run_for(0.1)
+    return "n1 had voted for itself, and not for n2. So n1 is the only leader of term 1."
+
+
+@Rule(
+    "F2.Candidates.1.2",
+    "§5.2",
+    "The candidate votes for itself.",
+    why="It counts itself in its majority. So it must not vote for another candidate of that term.",
+    function="raft_threads.election.begin_election",
+    schedule=two_candidates_in_one_term,
+)
+def stay_free_to_vote(state: State, told_to_stand: bool = False) -> None:
+    """A candidate counts its own vote, but does not record that it has voted."""
+    _begin_election(state, told_to_stand)
+    state.voted_for = None
+
+
+@Rule(
+    "F2.Candidates.1.3",
+    "§5.2",
+    "Reset the election timer, with a new random timeout.",
+    why="Votes need time to arrive. If candidates split the votes, random timeouts let one of them try first.",
+    function="raft_threads.timing.randomized_election_timeout",
+    replaces="raft_threads.server.election_thread.randomized_election_timeout",
+    schedule=votes_are_split,
+)
+def use_the_same_timeout(timing: Timing, fraction: float) -> float:
+    """All servers use the same election timeout."""
+    return timing.election_timeout_min
+
+
+@Rule(
+    "F2.Candidates.1.4",
+    "§5.2, §5.5",
+    "Send RequestVote to all other servers, again and again until they answer.",
+    why="A server votes only when it is asked.",
+    function="raft_threads.election.awaits_vote_of",
+    schedule=one_candidate,
+)
+def ask_no_server(state: State, peer: str) -> bool:
+    """A candidate waits for votes without asking for them."""
+    return False
+
+
+@Rule(
+    "F2.Candidates.2",
+    "§5.2",
+    "A candidate becomes leader once a majority of the servers has voted for it.",
+    why="Two majorities have a server in common, which votes once. So a term has at most one leader.",
+    function="raft_threads.election.become_leader_if_elected",
+    schedule=two_candidates_in_one_term,
+)
+def lead_with_one_vote(state: State) -> None:
+    """A candidate wins with its own vote alone."""
+    if state.role is Role.CANDIDATE:
+        election.become_leader(state)
+
+
+@schedule(LIVENESS, timing=PAPER)
+def one_of_two_wins(cluster: DirectedCluster) -> str:
+    """n3 starts an election, and its requests are lost. n1 starts one in the same term, and wins with n2's vote."""
+    cluster.hold("n3", "n1", "n2", kind=RequestVote)
+    cluster.start_election("n3")
+    cluster.start_election("n1")
+    cluster.let_pass("n3", "n1", "n2")
+    cluster.must_keep_leading("n1", "it has won, and all servers are connected")
+    return "n3 followed n1, the leader of term 1."
+
+
+@Rule(
+    "F2.Candidates.3",
+    "§5.2",
+    "If an AppendEntries arrives from the leader of this term, become its follower.",
+    why="Only the winner of the election sends AppendEntries in this term.",
+    function="raft_threads.replication.recognize_leader",
+    schedule=one_of_two_wins,
+)
+def insist_on_our_election(state: State, leader_id: str) -> None:
+    """A candidate ignores the leader of its term, and continues its election."""
+    if state.role is Role.CANDIDATE:
+        raise RequestRefused("this server is a candidate itself")
+    _recognize_leader(state, leader_id)
+
+
+@Rule(
+    "F2.Candidates.4",
+    "§5.2",
+    "If the election timeout elapses without a winner, start a new election.",
+    why="If votes are split or lost, no candidate wins the term. In the next one, every server has a new vote.",
+    function="raft_threads.server.election_thread.ElectionThread.due_at",
+    schedule=votes_are_split,
+)
+def wait_for_votes_forever(self: ElectionThread) -> float:
+    """A candidate waits for votes forever."""
+    return NEVER if self._state.role is Role.CANDIDATE else _due_at(self)
+
+
+# Leaders
+
+
+@Rule(
+    "F2.Leaders.1",
+    "§5.2",
+    "Once elected, send heartbeats (empty AppendEntries) to all servers, and repeat them while nothing else is sent.",
+    why="A server that hears nothing for an election timeout starts an election.",
+    function="raft_threads.server.peer_thread.PeerThread.work",
+    schedule=a_leader_sends_heartbeats,
+)
+def send_no_heartbeats(self: PeerThread) -> None:
+    """A leader that has no entries to send sends nothing."""
+    if self._state.role is Role.LEADER and not replication.has_entries_for(self._state, self.peer):
+        self.heartbeat_at = self.sent_at = self._monitor.now() + self._monitor.timing.heartbeat_interval
+    else:
+        _work(self)
+
+
+@schedule(LINEARIZABILITY)
+def a_client_asks_a_leader_that_is_cut_off(cluster: DirectedCluster) -> str:
+    """n1 has just been cut off, and a client sets x there. n2 is elected, and a client reads x there."""
+    cluster.begin("n1")
+    cluster.isolate("n1")
+    with suppress(OutcomeUnknown):
+        cluster.execute(state_machine.put_command("x", "1"), via="n1", timeout=0.1)
+        cluster.elect("n2")
+        cluster.must_read(cluster.read("x", "n2"), known="n1 told a client that x is 1 now")
+    return "n1 could not commit the command, and did not tell the client that it was executed."
+
+
+@Rule(
+    "F2.Leaders.2",
+    "§5.3",
+    "Append a client's command to the log, and answer the client once the command has been applied.",
+    why="Until the entry is committed it can be lost, and until it is applied there is no result.",
+    function="raft_threads.replication.append_command",
+    replaces="raft_threads.server.node.Node.result_of",
+    schedule=a_client_asks_a_leader_that_is_cut_off,
+)
+def answer_at_once(self: Node, proposal: Proposal, timeout: float) -> bytes:
+    """A leader answers a client as soon as the command is in its own log."""
+    return b'{"ok":true}'
+
+
+@schedule(LIVENESS)
+def a_client_sets_x(cluster: DirectedCluster) -> str:
+    """All servers are up and connected, n1 leads, and a client sets x."""
+    cluster.elect("n1")
+    cluster.propose(state_machine.put_command("x", "1"), via="n1")
+    cluster.run_until(lambda: cluster.state("n1").commit_index == 2, "the client's command is committed", 0.02)
+    return "The command was committed."
+
+
+@Rule(
+    "F2.Leaders.3",
+    "§5.3",
+    "If the log has entries from a follower's next_index on, send them to it with AppendEntries.",
+    why="Entries only flow from the leader to the other servers.",
+    function="raft_threads.replication.append_entries_request",
+    schedule=a_client_sets_x,
+)
+def send_no_entries(state: State, peer: str, max_entries: int, max_bytes: int) -> AppendEntries:
+    """A leader sends only heartbeats."""
+    return _append_entries_request(state, peer, 0, max_bytes)
+
+
+@Rule(
+    "F2.Leaders.3.1",
+    "§5.3",
+    "If the follower accepts the entries, advance its next_index and match_index.",
+    why="This is how the leader learns what a majority stores.",
+    function="raft_threads.replication.record_match",
+    schedule=a_client_sets_x,
+)
+def record_no_match(state: State, peer: str, index: int) -> None:
+    """A leader does not record what its followers have accepted."""
+
+
+@schedule(LIVENESS)
+def a_follower_is_behind(cluster: DirectedCluster) -> str:
+    """n1 commits an entry with n2, and crashes. n2 is elected with the vote of n3, which does not have the entry."""
+    cluster.connect_only("n1", "n2")
+    cluster.start_election("n1")
+    cluster.reach("n1", commit_index=1)
+    cluster.crash("n1")
+    cluster.heal()
+    cluster.time_out("n2")
+    cluster.run_until(lambda: cluster.state("n2").commit_index == 2, "n2 and n3, a majority, commit an entry", 0.02)
+    return "n2 backed up to the beginning of n3's log, and sent it both entries."
+
+
+@Rule(
+    "F2.Leaders.3.2",
+    "§5.3",
+    "If the follower refuses them because the logs differ, move its next_index back, and try again.",
+    why="Two logs always agree somewhere, if only before entry 1. From there on, the follower gets the leader's.",
+    function="raft_threads.replication.back_up_next_index",
+    schedule=a_follower_is_behind,
+)
+def try_the_same_again(state: State, peer: str, request: AppendEntries, reply: AppendEntriesReply) -> None:
+    """A leader sends a follower the same entries again."""
+
+
+@schedule(LEADER_COMPLETENESS, options=Options(max_entries_per_message=1))
+def figure_8_with_three_servers(cluster: DirectedCluster) -> str:
+    """Fig. 8, with three servers: a majority stores an entry of term 1, and a later leader replaces it.
+
+    (a) n1 leads term 1, and crashes before it has sent its entry 1. (b) n3 leads term 2, appends another entry 1, and
+    crashes. (c) n1 restarts, leads term 3, and sends its old entry 1 to n2: now a majority stores it. (d) n1 is cut off
+    before it has sent an entry of term 3. n3 restarts. Its last entry has a later term than n2's, so n2 votes for it.
+    """
+    for leader in ("n1", "n3"):
+        cluster.hold(leader, "n2", kind=AppendEntries)
+        cluster.connect_only(leader, "n2")
+        cluster.elect(leader)
+        cluster.run_for(0.01)
+        cluster.crash(leader)
+    cluster.start_again("n1")
+    # n1 sends entry 2 twice: first to learn that n2 has no entry 1.
+    cluster.network.hold("n1", "n2", lambda message: carries(message, 2) and cluster.terms_of("n2") == [1])
+    cluster.connect_only("n1", "n2")
+    cluster.elect("n1")
+    cluster.run_until(lambda: cluster.state("n1").match_index["n2"] == 1, "n2 stores n1's entry 1")
+    cluster.isolate("n1")
+    cluster.start_again("n3")
+    cluster.connect_only("n2", "n3")
+    cluster.elect("n3")
+    return "n1 has not committed its old entry, so nothing is lost when n3 replaces it on n2."
+
+
+@Rule(
+    "F2.Leaders.4",
+    "§5.3, §5.4.2, Fig. 8",
+    "If a majority stores an entry of the leader's current term, commit that entry and all before it.",
+    why="Even an entry that a majority stores can still be lost: if its term is older, a later leader may replace it. "
+    "Once a majority stores an entry of the current term, no server without it can be elected.",
+    function="raft_threads.replication.advance_commit_index",
+    schedule=figure_8_with_three_servers,
+)
+def commit_by_counting(state: State) -> None:
+    """A leader commits every entry that a majority stores, whatever its term."""
+    state.commit_index = max(state.commit_index, replication.index_stored_on_majority(state))

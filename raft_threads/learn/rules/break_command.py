@@ -1,0 +1,140 @@
+"""`run_demo.py break F2.Leaders.4`: a cluster without a rule, up to the step at which something is lost."""
+
+from __future__ import annotations
+
+import shutil
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Optional
+
+from raft_threads.cli.docstrings import docstring_of
+from raft_threads.cli.output_files import refuse_unwritable
+from raft_threads.cli.paragraphs import MARGIN, indented, wrapped
+from raft_threads.learn.diagrams.command import write_svg
+from raft_threads.learn.diagrams.log_drawing import LEGEND
+from raft_threads.learn.diagrams.run import Run
+from raft_threads.learn.diagrams.text import LEGEND as TEXT_LEGEND
+from raft_threads.learn.diagrams.text import draw_text
+from raft_threads.learn.rules import Rule, resolve
+from raft_threads.learn.rules.find_code_and_tests import path_of, text_of
+from raft_threads.learn.rules.rule import Schedule
+from raft_threads.learn.rules.rule_command import build_parser, chosen_rules, statement
+from raft_threads.server.events.entry_text import shortened
+from raft_threads.server.system.streams import aligned
+
+if TYPE_CHECKING:
+    from raft_threads.learn.rules.play_schedule import Outcome
+
+# Of a long run, so many lines are shown before the decisive one, after it, and at the end.
+BEFORE, AFTER, LAST = 6, 12, 4
+ARROW = "-->"
+
+
+def main(argv: list[str]) -> int:
+    """Run a cluster without one rule, or list what is lost without several."""
+    parser = build_parser(
+        "break", "Run a cluster without one rule of the paper, and then with it, and see what is lost."
+    )
+    parser.add_argument("--diagram", type=Path, metavar="FILE", help="also draw the run, as an SVG")
+    parser.add_argument("--whole", action="store_true", help="show the whole run, not just its decisive part")
+    arguments = parser.parse_args(argv)
+    rules = chosen_rules(parser, arguments)
+    if len(rules) > 1:
+        print("\n".join(list_of_breaks(rules)))
+        return 0
+    (rule,) = rules
+    if rule.schedule is None:
+        print("\n".join([*announcement(rule), "", *wrapped(f"A run without it loses nothing. {rule.unseen}")]))
+        print(f"{MARGIN}Its tests fail without it: python3 run_demo.py rule {rule.id}")
+        return 0
+    if arguments.diagram is not None:
+        refuse_unwritable(parser, "--diagram", arguments.diagram)
+    print("\n".join(announcement(rule)))
+    return perform(rule, rule.schedule, arguments.diagram, arguments.whole)
+
+
+def list_of_breaks(rules: Sequence[Rule]) -> list[str]:
+    """Return a line for each rule: what is lost without it, and what servers do then."""
+    return aligned((rule.id, rule.loses or "-", rule.does) for rule in rules)
+
+
+def announcement(rule: Rule) -> list[str]:
+    """Return what the rule is, and what takes its place."""
+    lines = [*statement(rule), *wrapped(f"Without it: {rule.does}")]
+    for target, replacement in rule.replacements.items():
+        name, text = resolve(target).__qualname__, text_of(replacement)
+        lines += ["", f"In place of {name} in {path_of(target)}:", "", *indented(text)]
+        original = "_" + name.rpartition(".")[2].strip("_")
+        if f"{original}(" in text:
+            lines += wrapped(f"({original} is the original function.)")
+    return lines
+
+
+def perform(rule: Rule, schedule: Schedule, diagram: Optional[Path], whole: bool) -> int:
+    """Play the schedule without the rule, and with it; return 0 if only the first run loses something."""
+    from raft_threads.learn.rules.play_schedule import first_loss, run  # a list of rules needs no simulator
+
+    outcome = first_loss(rule)
+    sound = run(schedule, seed=outcome.seed)
+    recorded = Run(outcome.recorded)
+    lines = draw_text(recorded)
+    decisive = first_difference(lines, draw_text(Run(sound.recorded)))
+    print("\n".join(story(schedule, outcome, marked(lines, decisive, whole))))
+    if diagram is not None:
+        print(f"\nDiagram: {diagram}, {write_svg(recorded, diagram, f'without {rule.id}')}")
+    print("\n".join(["", "The same with the rule in place:", *wrapped(ending(sound))]))
+    return 0 if outcome.lost is not None and sound.lost is None else 1
+
+
+def first_difference(lines: Sequence[str], sound: Sequence[str]) -> int:
+    """Return where `lines` first differ from those of a sound run; where they end, if they don't.
+
+    Whether a message is lost does not count: that is known only later.
+    """
+    pairs = ([line.partition("  LOST")[0].split() for line in pair] for pair in zip(lines, sound))
+    return next((number for number, (ours, theirs) in enumerate(pairs) if ours != theirs), len(lines) - 1)
+
+
+def marked(lines: Sequence[str], decisive: int, whole: bool) -> list[str]:
+    """Return the heading, and the lines around the `decisive` one, which gets an arrow; or the `whole` run."""
+    width = shutil.get_terminal_size().columns if sys.stdout.isatty() else None
+    shown, left_out = [], 0
+    for number, line in enumerate(lines):
+        if whole or number in (0, decisive) or -BEFORE <= number - decisive <= AFTER or number >= len(lines) - LAST:
+            if left_out:
+                shown.append(f"{MARGIN}      ... {left_out} lines; --whole shows them")
+            text = (ARROW if number == decisive else MARGIN) + line
+            shown.append(text if width is None else shortened(text, width))
+            left_out = 0
+        else:
+            left_out += 1
+    return shown
+
+
+def story(schedule: Schedule, outcome: Outcome, drawn: Sequence[str]) -> list[str]:
+    """Return what happens in a run, the run as it is `drawn`, and all logs at its end."""
+    paragraphs = docstring_of(schedule.play).split("\n\n")
+    return [
+        "",
+        "What happens:",
+        *(line for paragraph in paragraphs for line in wrapped(paragraph)),
+        "",
+        *drawn,
+        "",
+        *indented(TEXT_LEGEND),
+        f"{ARROW}             from here on, the run with the rule is different",
+        "",
+        *indented(outcome.cluster.picture()),
+        f"{MARGIN}{LEGEND}",
+        "",
+        *wrapped(ending(outcome)),
+        *indented("\n".join(outcome.lost.evidence if outcome.lost is not None else ())),
+    ]
+
+
+def ending(outcome: Outcome) -> str:
+    """Return how a run ended, in a sentence or two."""
+    if outcome.lost is None:
+        return f"Nothing is lost. {outcome.ending}"
+    return f"{outcome.lost.property} is lost: {outcome.lost.detail}."

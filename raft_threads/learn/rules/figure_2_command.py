@@ -1,0 +1,40 @@
+"""`run_demo.py figure-2`: the paper's summary of Raft, with the function for each rule."""
+
+from __future__ import annotations
+
+import argparse
+from itertools import groupby
+
+from raft_threads.cli.paragraphs import continued, indented, wrapped
+from raft_threads.learn.rules import HEADINGS, RULES, resolve
+from raft_threads.learn.rules.find_code_and_tests import place_of
+
+FIGURE = "Fig. 2, "
+INTRODUCTION = (
+    "A condensed summary of Raft, in our words. Below each rule is the function that implements it. Most have only a "
+    "few lines."
+)
+COMMANDS = """\
+python3 run_demo.py rule F2.Leaders.4    its reason, code and tests
+python3 run_demo.py break F2.Leaders.4   what goes wrong without it"""
+
+
+def main(argv: list[str]) -> int:
+    """Print the figure."""
+    description = "Show Figure 2, the paper's summary of Raft, with the function for each rule."
+    argparse.ArgumentParser(prog="run_demo.py figure-2", description=description).parse_args(argv)
+    lines = ["== Figure 2  [§5]", "", *wrapped(INTRODUCTION)]
+    rules = [rule for rule in RULES.values() if HEADINGS[rule.group].startswith(FIGURE)]
+    for group, members in groupby(rules, key=lambda rule: rule.group):
+        lines += ["", f"-- {HEADINGS[group][len(FIGURE) :]}"]
+        for rule in members:
+            place = place_of(rule.function)
+            function = f"   {resolve(rule.function).__qualname__}, {place.path}:{place.line}"
+            lines += ["", *wrapped(f"{rule.id}  {rule.says}"), *continued([function])]
+    harmless = [rule.id for rule in rules if rule.schedule is None]
+    ending = (
+        f"Leave out any of these {len(rules)} rules, and something breaks. The only exception is "
+        f"{' and '.join(harmless)}: without it, a leader merely sends more than it needs to."
+    )
+    print("\n".join([*lines, "", *wrapped(ending), "", *indented(COMMANDS)]))
+    return 0

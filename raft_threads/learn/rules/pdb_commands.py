@@ -1,0 +1,152 @@
+"""Two more commands for pdb, in the words of the paper: `when S3 becomes leader`, and `back` to the stop before.
+
+The file `.pdbrc` at the top of the project adds them to every pdb that starts there.
+"""
+
+from __future__ import annotations
+
+import builtins
+import os
+import pdb
+import sys
+from pkgutil import resolve_name
+from typing import Any
+
+from raft_threads.server.system.platforms import become
+
+# The rules that a server follows at each moment. Their first parameter is its `state`.
+MOMENTS = {
+    "becomes candidate": ("election.begin_election",),
+    "becomes leader": ("election.become_leader",),
+    "becomes follower": ("election.become_follower",),
+    "gets a message": (
+        "election.handle_request_vote",
+        "replication.handle_append_entries",
+        "compaction.handle_install_snapshot",
+        "extensions.handle_pre_vote",
+        "extensions.handle_timeout_now",
+    ),
+    "gets a reply": (
+        "election.handle_request_vote_reply",
+        "replication.handle_append_entries_reply",
+        "compaction.handle_install_snapshot_reply",
+        "extensions.handle_pre_vote_reply",
+        "extensions.handle_timeout_now_reply",
+    ),
+}
+# The commands after which the program runs on.
+MOVES = set("s step n next r return unt until c cont continue when".split())
+# These change nothing, so `back` does not type them again.
+LOOKS = set("p pp l ll list longlist w where bt a args h help u up d down back".split())
+# `back` and `run_demo.py step` start a program with these commands, one on each line.
+VARIABLE = "RAFT_THREADS_STEPS"
+
+directory = os.getcwd()
+# What was typed in this process, and what is still to be typed for the user. All debuggers share both: pytest makes one
+# for each test, and `breakpoint()` one for each call.
+typed: list[str] = []
+to_type: list[str] = os.environ.pop(VARIABLE, "").splitlines()
+
+
+def moves(line: str) -> bool:
+    """Return whether the program runs on after this command."""
+    return line.partition(" ")[0] in MOVES
+
+
+def changes_something(line: str) -> bool:
+    """Return whether `back` must type a command again. pdb itself types those with `_pdbcmd`, since Python 3.13."""
+    return line != "" and line.split()[0] not in LOOKS and not line.startswith("_pdbcmd")
+
+
+class Words(pdb.Pdb):
+    """pdb with the two commands."""
+
+    _of_when: tuple[int, ...] = ()
+
+    def do_when(self, what: str) -> Any:
+        """when SERVER MOMENT
+
+        Continue until a server, for example, `becomes leader` or `gets a message`.
+        """
+        server, _, moment = " ".join(what.split()).partition(" ")
+        if moment not in MOMENTS:
+            self.error(f"which moment? For example: when S3 {', when S3 '.join(MOMENTS)}")
+            return None
+        servers = getattr(getattr(builtins, "cluster", None), "servers", [server])
+        if server.lower() not in [each.lower() for each in servers]:
+            self.error(f"there is no server {server}, only {', '.join(servers)}")
+            return None
+        self._of_when = tuple(self._stop_in(rule, server) for rule in MOMENTS[moment])
+        return self.do_continue("")
+
+    def _stop_in(self, rule: str, server: str) -> int:
+        """Set a breakpoint in the first line of a rule, for one server. Return its number."""
+        from raft_threads.learn.rules.find_code_and_tests import code_of, first_line_of_body
+
+        function = resolve_name(f"raft_threads.{rule}")
+        file, line = code_of(function).co_filename, first_line_of_body(function)
+        self.set_break(file, line, cond=f"state.id.lower() == {server.lower()!r}")
+        return int(self.get_breaks(file, line)[-1].number)
+
+    def do_back(self, _: str) -> None:
+        """back
+
+        Go to the stop before. The program runs again up to there, with the same commands and the same seed.
+        """
+        if not any(map(moves, typed)):
+            self.error("this is the first stop")
+            return
+        while not moves(typed.pop()):
+            pass
+        os.chdir(directory)
+        os.environ[VARIABLE] = "\n".join(typed)
+        become(self._command())
+
+    def _command(self) -> list[str]:
+        """Return the command that started this program."""
+        spec = getattr(sys.modules["__main__"], "__spec__", None)
+        program = sys.argv[:1] if spec is None else ["-m", spec.name.replace(".__main__", "")]
+        watched = ["-m", "pdb"] if getattr(self, "mainpyfile", "") else []
+        return [sys.executable, *watched, *program, *sys.argv[1:]]
+
+    # How commands are noted, and typed again
+
+    def preloop(self) -> None:
+        self._share_commands()
+        super().preloop()
+
+    def postcmd(self, stop: bool, line: str) -> bool:
+        self._share_commands()
+        return super().postcmd(stop, line)
+
+    def _share_commands(self) -> None:
+        """Make pdb take its next commands from `to_type`."""
+        if self.cmdqueue is not to_type:
+            to_type.extend(self.cmdqueue)
+            self.cmdqueue = to_type
+
+    def onecmd(self, line: str) -> bool:
+        """Note a command, and do it. The breakpoints of the last `when` have done their work."""
+        for number in self._of_when:
+            self.clear_bpbynumber(number)
+        self._of_when = ()
+        runs_on = super().onecmd(line)
+        if changes_something(line) and (runs_on or not moves(line)):  # a mistyped `when` moves nothing
+            typed.append(line)
+        return runs_on
+
+    def message(self, msg: str, *more: Any, **options: Any) -> None:
+        """Print nothing at stops that the user does not see."""
+        if not any(map(moves, to_type)):
+            super().message(msg, *more, **options)
+
+
+def teach() -> None:
+    """Add the commands to the pdb that executes this line."""
+    frame = sys._getframe()
+    while not isinstance(frame.f_locals.get("self"), pdb.Pdb):
+        assert frame.f_back is not None
+        frame = frame.f_back
+    debugger = frame.f_locals["self"]
+    if not isinstance(debugger, Words):
+        debugger.__class__ = type("Pdb", (Words, type(debugger)), {})

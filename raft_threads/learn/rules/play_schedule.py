@@ -1,0 +1,90 @@
+"""Plays a schedule: with all rules, without one, or with the functions that a learner has written."""
+
+from __future__ import annotations
+
+from bdb import BdbQuit
+from collections.abc import Sequence
+from contextlib import nullcontext
+from dataclasses import dataclass
+from typing import Optional
+
+from raft_threads.learn.checks.figure_3 import FigureThree
+from raft_threads.learn.checks.properties import LIVENESS, InvariantViolation
+from raft_threads.learn.rules.directed_cluster import DirectedCluster
+from raft_threads.learn.rules.rule import Rule, Schedule
+from raft_threads.learn.rules.server_names import THREE
+from raft_threads.learn.rules.story_player import Player
+from raft_threads.learn.simulation.run_quietly import unlogged
+from raft_threads.learn.simulation.timings import QUICK
+from raft_threads.server.events.events import Observer
+from raft_threads.server.events.trace import Header, Trace
+from raft_threads.server.safeguards import SafetyViolation
+
+
+@dataclass
+class Outcome:
+    """The end of a run: a sentence in `ending`, or the `error` that ended it, and what that has `lost`."""
+
+    seed: int
+    cluster: DirectedCluster
+    recorded: Trace
+    ending: str = ""
+    error: Optional[Exception] = None
+    lost: Optional[InvariantViolation] = None
+
+
+def play(
+    schedule: Schedule,
+    seed: int = 0,
+    checks: bool = True,
+    observers: Sequence[Observer] = (),
+    player: Optional[Player] = None,
+) -> Outcome:
+    """Play `schedule` until it ends or loses a property. With `checks`, end at the first step that breaks a rule."""
+    settings = {"servers": THREE, "timing": QUICK, **schedule.settings}
+    cluster = DirectedCluster(observers=[FigureThree(), *observers], seed=seed, checks=checks, **settings)
+    outcome = Outcome(seed, cluster, Trace(Header(tuple(cluster.servers)), []))
+    cluster.stream.record = outcome.recorded.records.append
+    player = player or Player()
+    with unlogged():
+        player.start(cluster)
+        try:
+            outcome.ending = schedule.play(cluster)
+        except BdbQuit:
+            raise
+        except Exception as error:
+            outcome.error, outcome.lost = error, loss_in(error)
+        finally:
+            player.stop()
+    return outcome
+
+
+def run(schedule: Schedule, without: Optional[Rule] = None, seed: int = 0) -> Outcome:
+    """Play `schedule` `without` a rule, or with all rules and all checks. Raises any error that is not a loss."""
+    with nullcontext() if without is None else without.left_out():
+        outcome = play(schedule, seed, checks=without is None)
+    if outcome.error is not None and outcome.lost is None:
+        raise outcome.error
+    return outcome
+
+
+def loss_in(error: Exception) -> Optional[InvariantViolation]:
+    """Return which property a run has lost that ends with `error`; None if this is another kind of error."""
+    if isinstance(error, InvariantViolation):
+        return error
+    if isinstance(error, SafetyViolation):  # a server noticed it first, and refused a message
+        name, _, detail = str(error).partition(": ")
+        return InvariantViolation(name, detail)
+    if isinstance(error, TimeoutError):  # the next step of a schedule never comes
+        return InvariantViolation(LIVENESS, str(error).partition("\n")[0])
+    return None
+
+
+def first_loss(rule: Rule) -> Outcome:
+    """Play a rule's schedule without the rule, with one seed after another, until something is lost."""
+    assert rule.schedule is not None
+    for seed in range(rule.schedule.seeds):
+        outcome = run(rule.schedule, rule, seed)
+        if outcome.lost is not None:
+            break
+    return outcome

@@ -1,0 +1,75 @@
+"""`run_demo.py rule F2.Leaders.4`: a rule of the paper, why it is there, its code, and its tests."""
+
+from __future__ import annotations
+
+import argparse
+from typing import Optional
+
+from raft_threads.cli.paragraphs import MARGIN, indented, wrapped
+from raft_threads.learn.rules import RULES, Rule, UnknownRule, rules_about
+from raft_threads.learn.rules.find_code_and_tests import marked_tests, place_of
+
+
+def main(argv: list[str]) -> int:
+    """Print one rule, or a list of several."""
+    rule = one_rule("rule", "Show a rule of the paper: why it is there, its code, and its tests.", argv)
+    if rule is not None:
+        print("\n".join(sheet(rule)))
+    return 0
+
+
+def one_rule(command: str, description: str, argv: list[str]) -> Optional[Rule]:
+    """Return the rule that the arguments of `command` name. If they mean several, list them, and return None."""
+    parser = build_parser(command, description)
+    rules = chosen_rules(parser, parser.parse_args(argv))
+    if len(rules) == 1:
+        return rules[0]
+    width = max(len(rule.id) for rule in rules)
+    print("\n".join(f"{rule.id:{width}}  {rule.says}" for rule in rules))
+    return None
+
+
+def build_parser(name: str, description: str) -> argparse.ArgumentParser:
+    """Return the parser of a command about one rule."""
+    parser = argparse.ArgumentParser(
+        prog=f"run_demo.py {name}",
+        description=description,
+        epilog="docs/rules.md lists the ids: F2.Leaders.4 is the fourth bullet for leaders in Fig. 2, F13.6 step 6 of "
+        "Fig. 13, S6.4 the fourth rule in the text of §6. Case does not matter.",
+    )
+    parser.add_argument(
+        "rule", nargs="*", metavar="RULE", help="its id, or words to look for, like: timeout (default: list all rules)"
+    )
+    parser.add_argument("--list", action="store_true", help="list all rules, in the order of the paper")
+    return parser
+
+
+def chosen_rules(parser: argparse.ArgumentParser, arguments: argparse.Namespace) -> list[Rule]:
+    """Return the rules that the arguments mean. If there is none, exit with 2 and a line that names similar ids."""
+    try:
+        return list(RULES.values()) if arguments.list or not arguments.rule else rules_about(arguments.rule)
+    except UnknownRule as error:
+        parser.error(str(error))
+
+
+def statement(rule: Rule) -> list[str]:
+    """Return what a rule says, and why."""
+    return [f"{rule.id}   {rule.read}", "", *wrapped(rule.says), *wrapped(f"Why: {rule.why}")]
+
+
+def sheet(rule: Rule) -> list[str]:
+    """Return what `rule` prints about one rule."""
+    place, tests = place_of(rule.function), marked_tests().get(rule.id)
+    lines = [*statement(rule), "", f"{place.path}, line {place.line}", "", *indented(place.text), ""]
+    if tests:
+        lines += [
+            "To step through it in the first of its tests:",
+            f"{MARGIN}python3 run_demo.py step {rule.id}",
+            "",
+            "Its tests:",
+            *(f"{MARGIN}{test}" for test in tests),
+        ]
+    else:
+        lines.append("Its tests are not installed: they are in the project's directory `tests`.")
+    lost = f"{rule.loses} is lost." if rule.loses else "A run without it loses nothing."
+    return [*lines, "", "Without it:", *wrapped(f"{rule.does} {lost}"), f"{MARGIN}python3 run_demo.py break {rule.id}"]

@@ -1,0 +1,37 @@
+"""`run_demo.py step F2.Leaders.4`: pdb in the first line of a rule, in the test that tests it."""
+
+from __future__ import annotations
+
+import os
+import sys
+
+from raft_threads.cli.paragraphs import wrapped
+from raft_threads.learn.rules.find_code_and_tests import ROOT, marked_tests, place_of
+from raft_threads.learn.rules.find_pytest import PytestMissing, python_with_pytest
+from raft_threads.learn.rules.pdb_commands import VARIABLE
+from raft_threads.learn.rules.rule_command import one_rule
+from raft_threads.server.system.platforms import become
+
+
+def main(argv: list[str]) -> int:
+    """Open pdb in the first line of a rule."""
+    rule = one_rule("step", "Open pdb in the first line of a rule of the paper, in the test that tests it.", argv)
+    if rule is None:
+        return 0
+    if rule.id not in marked_tests():
+        print("run_demo.py step needs the tests: they are in the project's directory `tests`", file=sys.stderr)
+        return 1
+    try:
+        python = python_with_pytest()
+    except PytestMissing as error:
+        print(f"run_demo.py step: {error}", file=sys.stderr)
+        return 1
+    place, test = place_of(rule.function), marked_tests()[rule.id][0]
+    print(
+        "\n".join([rule.id, *wrapped(rule.says), "", "s and n: the next line; back: the stop before; q: quit"]),
+        flush=True,
+    )
+    os.environ[VARIABLE] = f"b {ROOT / place.path}:{place.breakpoint}\nc"
+    os.chdir(ROOT)
+    options = ["-q", "-s", "--trace", "--timeout=0", "-p", "no:cacheprovider"]
+    become([python, "-m", "pytest", *options, test])

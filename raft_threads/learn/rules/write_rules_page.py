@@ -1,0 +1,59 @@
+"""Makes docs/rules.md of the rule book: `python -m raft_threads.learn.rules.write_rules_page > docs/rules.md`."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator
+from itertools import groupby
+
+from raft_threads.learn.rules import HEADINGS, RULES, Rule, resolve
+from raft_threads.learn.rules.find_code_and_tests import path_of
+
+INTRODUCTION = """\
+# The rule book
+
+Here are all {rules} rules of Figures 2 and 13 and of §6 to §8, in our words. `rule` prints one with its reason, its
+code and its tests, and `break` plays a run without it:
+
+```
+python3 run_demo.py rule F2.Leaders.4
+python3 run_demo.py break F2.Leaders.4
+```
+
+`F2.Leaders.4` is the fourth bullet for leaders in Fig. 2, and `F2.Leaders.3.1` the first one below the third bullet.
+`F13.6` is step 6 of Fig. 13. §6 to §8 have no bullets, so `S6.4` is the fourth rule in the text.
+
+Without a rule, a run loses a property of Fig. 3, **Liveness** (no progress), **Linearizability** (no order explains the
+clients' answers) or **Persistence** (a disk lacks what its server has acknowledged).
+"""
+MADE_BY = """
+---
+
+This page is generated from [raft_threads/learn/rules](../raft_threads/learn/rules/__init__.py):
+`python3 -m raft_threads.learn.rules.write_rules_page > docs/rules.md`
+"""
+
+
+def page() -> str:
+    """Return the page."""
+    introduction = INTRODUCTION.format(rules=len(RULES))
+    return "\n".join([introduction.rstrip(), *sections(), MADE_BY])
+
+
+def sections() -> Iterator[str]:
+    """Return a heading and a table for each part of the paper."""
+    for heading, rules in groupby(RULES.values(), key=lambda rule: HEADINGS[rule.group]):
+        yield f"\n## {heading}\n"
+        yield "| | the rule | function | lost without it |"
+        yield "|---|---|---|---|"
+        yield from map(row, rules)
+
+
+def row(rule: Rule) -> str:
+    """Return a rule's line of the table."""
+    function = f"[`{resolve(rule.function).__qualname__}`](../{path_of(rule.function)})"
+    return f"| {rule.id} | {rule.says} | {function} | {rule.loses or 'nothing'} |"
+
+
+if __name__ == "__main__":
+    sys.stdout.write(page())

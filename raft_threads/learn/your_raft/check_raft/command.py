@@ -1,0 +1,109 @@
+"""`raft-threads check-raft PROGRAM`: run a Raft in a bad network, and name the rule that it breaks."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+import tempfile
+from pathlib import Path
+
+from raft_threads.learn.your_raft.check_raft.cluster import Cluster
+from raft_threads.learn.your_raft.check_raft.faults import Faults
+from raft_threads.learn.your_raft.check_raft.report import Result
+from raft_threads.learn.your_raft.check_raft.run_log import Record
+from raft_threads.learn.your_raft.check_raft.server_process import NotJudged
+from raft_threads.learn.your_raft.check_trace_command import BROKEN, NOT_JUDGED, SOUND
+from raft_threads.learn.your_raft.read_printed_lines import BadLines
+from raft_threads.server.system.platforms import to_type
+from raft_threads.server.system.signals import interrupted_once
+from raft_threads.server.system.streams import complaint_about
+
+LONGEST_RUN = 120
+# A server may print one step in two lines. So a mistake ends the run only when it is so many seconds old.
+SETTLED = 0.2
+PURPOSE = """\
+Run your own Raft, in any language, in a bad network: which rule of Figure 2
+does it break? It speaks Maelstrom's protocol: see docs/your-own-raft.md"""
+EXAMPLES = """\
+A script, and a compiled program:
+  python3 run_demo.py check-raft python3 docs/my_raft.py
+  python3 run_demo.py check-raft --servers 5 --kill ./my-raft
+
+Exit codes: 0 nothing is wrong in this run; 1 something is; 2 wrong arguments,
+or the program could not be judged."""
+
+
+def main(argv: list[str]) -> int:
+    """Run the program until something is wrong, or to the end. Print the result, and return the exit code."""
+    arguments = parse(argv)
+    try:
+        arguments.output.mkdir(parents=True, exist_ok=True)
+        log = (arguments.output / "run.log").open("w", encoding="utf-8", errors="replace", newline="\n")
+        with interrupted_once(), log, tempfile.TemporaryDirectory(prefix="check-raft-") as disks:
+            record = Record([f"n{number + 1}" for number in range(arguments.servers)], log)
+            return check(Cluster(arguments.program, Path(disks), record), arguments)
+    except (BadLines, OSError) as error:
+        print(f"check-raft: {complaint_about(error) if isinstance(error, OSError) else error}", file=sys.stderr)
+        return NOT_JUDGED
+
+
+def parse(argv: list[str]) -> argparse.Namespace:
+    """Return the arguments, or exit with what is wrong with them."""
+    usage = "%(prog)s [OPTIONS] PROGRAM [ITS ARGUMENTS]"
+    parser = argparse.ArgumentParser(
+        "run_demo.py check-raft", usage, PURPOSE, EXAMPLES, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    add = parser.add_argument
+    add("--servers", type=int, default=3, choices=range(3, 8), metavar="N", help="3 to 7 servers (default: 3)")
+    add("--time", type=float, default=25, metavar="S", help="begin new faults for S seconds (default: 25)")
+    add("--kill", action="store_true", help="kill servers, too: they must save their state in $RAFT_FOLDER")
+    add("-o", "--output", type=Path, default="raft-run", metavar="FOLDER", help="for the run (default: raft-run)")
+    add("program", nargs=argparse.REMAINDER, help=argparse.SUPPRESS)
+    arguments = parser.parse_args(argv)
+    if arguments.program[:1] == ["--"]:
+        del arguments.program[0]
+    elif late := [word for word in arguments.program if word.split("=")[0] in ("--servers", "--time", "--kill", "-o")]:
+        parser.error(f"put {late[0]} before the program; if it is the program's own option, put -- before the program")
+    if not arguments.program:
+        parser.error("name the program to run, like ./my-raft, or python3 docs/my_raft.py")
+    if not 0 <= arguments.time <= LONGEST_RUN:
+        parser.error(f"--time is 0 to {LONGEST_RUN} seconds, not {arguments.time:g}; for more, run it several times")
+    return arguments
+
+
+class MistakeFound(Exception):
+    """Ends the run."""
+
+
+def watch(cluster: Cluster) -> None:
+    """Judge the run so far, again and again. The network waits meanwhile, so use a tenth of the time at most."""
+    begun = cluster.record.now()
+    if Result(cluster, timeout=0.2).wrong_since < begun - SETTLED:
+        raise MistakeFound
+    cluster.after(max(SETTLED, 10 * (cluster.record.now() - begun)), watch, cluster)
+
+
+def check(cluster: Cluster, arguments: argparse.Namespace) -> int:
+    """Harm the cluster, end its processes, and report."""
+    faults, problem = Faults(cluster, arguments.kill), ""
+    try:
+        faults.begin()
+        watch(cluster)
+        faults.run(arguments.time)
+    except (MistakeFound, NotJudged) as reason:
+        problem = str(reason)
+    finally:
+        ended = cluster.record.now()
+        cluster.kill(cluster.running)
+    result = Result(cluster, timeout=30.0)
+    trace = result.save(arguments.output, ended)
+    if result.answers.undecided and not result.mistake:
+        problem = problem or "it takes too long to check the clients' answers; run it again"
+    if result.mistake or not problem:
+        print("\n".join(result.text(faults)))
+    if result.mistake or len(cluster.record.shown) > len(cluster.names) or not problem:
+        lab = to_type(["python3", "run_demo.py", "lab", "trace", str(trace), "--open"])
+        print(f"\n{cluster.record.log.name} has all messages. See the run:\n   {lab}", flush=True)
+    if problem:
+        print(f"check-raft: {problem}", file=sys.stderr)
+    return BROKEN if result.mistake else NOT_JUDGED if problem else SOUND

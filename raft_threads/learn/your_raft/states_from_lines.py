@@ -1,0 +1,266 @@
+"""Turns the lines that servers print into the states that the judge reads."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Iterator
+from itertools import chain, islice
+from typing import Any, Optional
+
+from raft_threads.learn.checks.states import CANDIDATE, FOLLOWER, LEADER, UNKNOWN, Entry, ServerState
+from raft_threads.learn.your_raft.read_printed_lines import BadLines, Line, Place
+
+# How many lines to look at before the first one is judged: what the numbers mean shows soon.
+BEGINNING = 1000
+NO_SERVER = ("", "-1", "none", "null", "nil", "nobody")
+
+
+class StatesOfLines:
+    """The states of one run. `servers` are all that are known so far; `first_index` is that of a log's first entry."""
+
+    def __init__(self, lines: Iterable[Line], roles: Optional[list[str]] = None, is_first: bool = True) -> None:
+        """`roles` are the names of roles that are printed as numbers. `is_first`: no other run has ended before."""
+        rest = iter(lines)
+        beginning = list(islice(rest, BEGINNING))
+        self._lines = chain(beginning if is_first else without_the_run_before(beginning), rest)
+        self._roles = roles
+        # Servers by their names in small letters, and by what was printed.
+        self._names: dict[str, str] = {}
+        self._spellings: dict[Any, str] = {}
+        for line in beginning:
+            self._name(line.fields["server"])
+        self._has_server_0 = "s0" in self._names
+        # The file into which each server prints, and those that it has left.
+        self._printing: dict[str, str] = {}
+        self._left: set[tuple[str, str]] = set()
+        self.first_index, self.is_assumed = first_index_of(beginning)
+        self.logs = Logs(self.first_index)
+        # Which fields have been there.
+        self.fields: set[str] = set()
+
+    @property
+    def servers(self) -> frozenset[str]:
+        """The servers that have printed, got a vote, or are in a match_index."""
+        return frozenset(self._names.values())
+
+    def __iter__(self) -> Iterator[ServerState]:
+        """Yield the states. Raises BadLines."""
+        for line in self._lines:
+            yield self._state(line)
+
+    def _state(self, line: Line) -> ServerState:
+        fields, place = line.fields, line.place
+        if not fields.keys() <= self.fields:
+            self.fields |= fields.keys()
+        server = self._name(fields["server"])
+        self._check_file(server, place)
+        log: Optional[Entry] = None
+        first = whole_number(fields, "first_index", place)
+        if "log" in fields:
+            log = self.logs.read(server, fields["log"] or [], self.first_index if first is None else first, place)
+        return ServerState(
+            server,
+            whole_number(fields, "term", place) or 0,
+            self._role(fields.get("role"), place),
+            self._vote(fields.get("voted_for")),
+            whole_number(fields, "commit_index", place),
+            log,
+            tells_vote="voted_for" in fields,
+            match_index=self._match_index(fields.get("match_index"), place),
+            last_applied=whole_number(fields, "last_applied", place),
+            when=line.when,
+            place=place,
+            first_index=first,
+        )
+
+    def _check_file(self, server: str, place: Place) -> None:
+        """Refuse two servers with one name. A server that restarts may continue in another file."""
+        before = self._printing.get(server)
+        if before != place.file:
+            if (server, place.file) in self._left:
+                raise BadLines(f"{place}: {server} prints here and in {before}; give each server a name of its own")
+            if before is not None:
+                self._left.add((server, before))
+            self._printing[server] = place.file
+
+    def _name(self, server: Any) -> str:
+        known = self._spellings.get(server) if isinstance(server, (int, str)) else None
+        if known is None:
+            name = f"S{server}" if str(server).isdigit() else str(server)
+            known = self._names.setdefault(name.lower(), name)
+            if isinstance(server, (int, str)):
+                self._spellings[server] = known
+        return known
+
+    def _vote(self, vote: Any) -> Optional[str]:
+        """Return the server that got the vote. Programs write -1, null or an empty text if there is none."""
+        if vote is None or str(vote).lower() in NO_SERVER or (vote in (0, "0") and not self._has_server_0):
+            return None
+        return self._name(vote)
+
+    def _role(self, role: Any, place: Place) -> Optional[str]:
+        if isinstance(role, int) or str(role).isdecimal():
+            role = int(role)
+            if self._roles is None:
+                raise BadLines(f"{place}: role is the number {role}; name the roles: --roles follower,candidate,leader")
+            if not 0 <= role < len(self._roles):
+                names = ",".join(self._roles)
+                raise BadLines(f"{place}: role is {role}, but --roles {names} ends with {len(self._roles) - 1}")
+            role = self._roles[role]
+        return role_named(str(role).lower())
+
+    def _match_index(self, values: Any, place: Place) -> Optional[dict[str, int]]:
+        """Return match_index: an object with a number for each server, or a list in the order of the servers."""
+        if isinstance(values, list):
+            is_from_1 = not self._has_server_0 and len(values) == len(self._names) and "s1" in self._names
+            values = {number + is_from_1: value for number, value in enumerate(values)}
+            if not self._has_server_0:
+                values.pop(0, None)
+        if not isinstance(values, dict):
+            return None
+        return {self._name(server): whole_number(values, server, place) or 0 for server in values}
+
+
+class Logs:
+    """Finds the entries that a printed log has. Most lines repeat the log of the server's line before."""
+
+    def __init__(self, first_index: int) -> None:
+        self._origin = Entry(first_index - 1)
+        self._latest: dict[str, tuple[int, list[Any], Entry]] = {}
+        # The first log that begins after an entry which no line has shown, and that entry's index.
+        self.gap: Optional[tuple[Place, int]] = None
+
+    def read(self, server: str, values: Any, first_index: int, place: Place) -> Entry:
+        """Return the last entry of the log that `server` printed. It begins at `first_index`."""
+        if not isinstance(values, list):
+            raise BadLines(f"{place}: log is {json.dumps(values)[:40]}; print a list with the term of each entry")
+        if values and first_index > 1 and entry_in(values[0], place)[0] == 0:
+            first_index, values = first_index + 1, values[1:]  # a placeholder without the snapshot's term
+        first, before, log = self._latest.get(server, (self._origin.index + 1, [], self._origin))
+        if first == first_index and before == values:
+            return log
+        known = len(before) - (first_index - first)  # fewer if only the last entries are printed
+        is_continued = first <= first_index and known > 0 and values[:known] == before[-known:]
+        if not is_continued and (before or first != first_index):
+            known, log = 0, self._before(log, first_index, values, place)
+        for value in values[known:]:
+            log = follow(log, *entry_in(value, place))
+        self._latest[server] = first_index, values, log
+        return log
+
+    def _before(self, log: Entry, first_index: int, values: list[Any], place: Place) -> Entry:
+        """Return the entry before the first one that is printed. A snapshot may have replaced it (§7)."""
+        if first_index - 1 == self._origin.index:
+            return self._origin
+        logs = [log, *(other for _, _, other in self._latest.values())]
+        if values:
+            term, what = entry_in(values[0], place)
+            for other in logs:
+                same = other.at(first_index)
+                if same is not None and same.before is not None and same.equals(Entry(first_index, term, None, what)):
+                    return same.before
+        else:
+            # A snapshot replaces entries that conflict. The most up-to-date log has all that are committed (§5.4.1).
+            log = max(logs, key=lambda other: (other.term, other.index))
+        known = log.at(first_index - 1)
+        if known is None and self.gap is None:
+            self.gap = place, first_index - 1
+        return known or Entry(first_index - 1, UNKNOWN)
+
+
+def whole_number(fields: dict[Any, Any], name: Any, place: Place) -> Optional[int]:
+    """Return the number in a field, None if there is none. 1e3 and "1000" are 1000."""
+    value = fields.get(name)
+    if value is None or type(value) is int:
+        return value
+    try:
+        number = float(value)
+        if number.is_integer():
+            return int(number)
+    except (TypeError, ValueError, OverflowError):
+        pass
+    raise BadLines(f"{place}: {name} is {json.dumps(value)[:40]}, which is not a whole number")
+
+
+def follow(log: Entry, term: int, what: Optional[str]) -> Entry:
+    """Return the next entry. If its command isn't known, it is the one that we know there."""
+    for entry in log.after:
+        if entry.term == term and (entry.what == what or None in (entry.what, what)):
+            return entry
+    return log.then(term, what)
+
+
+def entry_in(value: Any, place: Place) -> tuple[int, Optional[str]]:
+    """Return the term and the command of an entry: a number, [term, command], or an object that has the term."""
+    if type(value) is int:
+        return value, None
+    if isinstance(value, list) and value and type(value[0]) is int:
+        return value[0], command_text(value[1:])
+    if isinstance(value, dict):
+        terms = [name for name in value if name.lower() == "term"]
+        if terms and type(value[terms[0]]) is int:
+            rest = [each for name, each in value.items() if name.lower() not in ("term", "index")]
+            return value[terms[0]], command_text(rest)
+    if isinstance(value, (float, str)) and str(value).replace(".0", "").isdigit():
+        return int(float(value)), None
+    raise BadLines(f"{place}: in log, {json.dumps(value)[:40]} is no entry; print its term, or [term, command]")
+
+
+def command_text(values: list[Any]) -> Optional[str]:
+    """Return a command as text; None if it is null, as in the entry that many programs put in a snapshot's place."""
+    return None if all(value is None for value in values) else json.dumps(values, sort_keys=True)
+
+
+def role_named(text: str) -> Optional[str]:
+    """Return the role in a text like `StateLeader`. A pre-candidate is still a follower (Diss. §9.6)."""
+    if "follower" in text or text == "f" or "pre" in text:
+        return FOLLOWER
+    if "candidate" in text or text == "c":
+        return CANDIDATE
+    return LEADER if "leader" in text or text == "l" else None
+
+
+def first_index_of(lines: list[Line]) -> tuple[int, bool]:
+    """Return the index of the first entry: 1 as in the paper, or 0 as in many programs; and whether that is a guess."""
+    told = [whole_number(line.fields, "first_index", line.place) for line in lines]
+    # Some programs print first_index only after their first snapshot.
+    untold = [line for line, first in zip(lines, told) if first is None]
+    logs = [line for line in untold if isinstance(line.fields.get("log"), list) and line.fields["log"]]
+    lowest = min((first for first in told if first is not None), default=None)
+    if lowest is not None and (lowest <= 1 or not logs):
+        return min(1, lowest), False
+    if any(line.fields.get("commit_index") == -1 for line in lines):
+        return 0, bool(logs)
+    if not logs or any(entry_in(line.fields["log"][0], line.place)[0] != 0 for line in logs):
+        return 1, bool(logs)
+    return next(filter(lambda index: index is not None, map(first_index_by_commit, logs)), 0) or 0, True
+
+
+def first_index_by_commit(line: Line) -> Optional[int]:
+    """Return the index of a placeholder, if a leader's commit_index tells it: that entry is of the leader's term."""
+    fields, commit = line.fields, line.fields.get("commit_index")
+    if type(commit) is not int or commit < 1 or role_named(str(fields.get("role")).lower()) != LEADER:
+        return None
+    terms = [entry_in(value, line.place)[0] for value in fields["log"][: commit + 1]]
+    fits = [first for first in (0, 1) if commit - first < len(terms) and terms[commit - first] == fields["term"]]
+    return fits[0] if len(fits) == 1 else None
+
+
+def without_the_run_before(lines: list[Line]) -> list[Line]:
+    """Leave out what servers of the run before have printed late: a new server begins in term 0."""
+    begins: dict[str, int] = {}
+    terms: dict[str, Any] = {}
+    for position, line in enumerate(lines):
+        fields = line.fields
+        server, term = str(fields["server"]), fields["term"]
+        is_own_vote = str(fields.get("voted_for", server)) == server
+        if (
+            (terms.get(server), term) == (0, 1)
+            and is_own_vote
+            and role_named(str(fields.get("role")).lower()) != LEADER
+        ):
+            break  # this run's first election: a server that is in term 0 again after it has lost its term
+        if term == 0 and terms.get(server, 0) != 0:
+            begins.setdefault(server, position)
+        terms[server] = term
+    return [line for position, line in enumerate(lines) if position >= begins.get(str(line.fields["server"]), 0)]

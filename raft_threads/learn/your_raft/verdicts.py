@@ -1,0 +1,107 @@
+"""Judges what servers have printed: one verdict for each run in the files."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain, groupby
+from typing import Optional
+
+from raft_threads.learn.checks.facts import Finding
+from raft_threads.learn.checks.judge import Judge
+from raft_threads.learn.checks.states import ServerState
+from raft_threads.learn.your_raft.read_printed_lines import BadLines, Place, Reader
+from raft_threads.learn.your_raft.server_lifetimes import Lifetimes
+from raft_threads.learn.your_raft.states_from_lines import StatesOfLines
+
+
+class Verdict:
+    """What is wrong with a run, the first finding first; and what it has tried."""
+
+    def __init__(self, name: str, judge: Judge, states: StatesOfLines) -> None:
+        self.name, self.judge, self.states = name, judge, states
+        self.count = 0
+        self.servers: set[str] = set()
+        self.lifetimes = Lifetimes()
+        # The first state that could not be read.
+        self.damaged: Optional[Place] = None
+        # All states, if they are needed to draw the run.
+        self.kept: list[ServerState] = []
+        # The first finding of each kind.
+        self._findings: dict[tuple[str, ...], Finding] = {}
+
+    @property
+    def findings(self) -> list[Finding]:
+        """What is wrong, in the order in which it happened; in one state, the cause before its consequences."""
+        return sorted(self._findings.values(), key=causes_first)
+
+    def see(self, state: ServerState) -> None:
+        """Judge the next state."""
+        self.count += 1
+        self.servers.add(state.server)
+        self.lifetimes.see(self.count, state)
+        self.add(self.judge.see(state))
+
+    def add(self, findings: Sequence[Finding]) -> None:
+        """Note what the judge has found."""
+        for finding in findings:
+            kind = (finding.property, *finding.rules)
+            if kind not in self._findings or finding.number < self._findings[kind].number:
+                self._findings[kind] = finding
+
+
+def causes_first(finding: Finding) -> tuple[int, bool, bool]:
+    """A property is lost because a rule is broken, and a leader commits because of what its match_index says."""
+    return finding.number, finding.is_lost, finding.rules[0] != "F2.State.7"
+
+
+def verdicts(
+    reader: Reader,
+    roles: Optional[list[str]] = None,
+    size: Optional[int] = None,
+    slack: float = 0.05,
+    keep: bool = False,
+) -> Iterator[Verdict]:
+    """Yield a verdict for each run. `size` is how many servers the cluster has. Raises BadLines and OSError."""
+    for number, (_, lines) in enumerate(groupby(reader.lines(), key=lambda line: line.run)):
+        first = next(lines)
+        states = StatesOfLines(chain([first], lines), roles, is_first=number == 0)
+        judge = Judge(exact=False, in_order=reader.in_order, slack=slack)
+        verdict = verdict_of(first.run_name, states, judge, size, keep)
+        verdict.damaged = reader.damaged.get(first.run)
+        yield verdict
+
+
+def verdict_of(name: str, states: StatesOfLines, judge: Judge, size: Optional[int], keep: bool) -> Verdict:
+    """Judge one run. Raises BadLines."""
+    verdict = Verdict(name, judge, states)
+    known: frozenset[str] = frozenset()
+    for state in states:
+        if len(states.servers) != len(known):
+            known = states.servers
+            judge.facts.sets = (known | _others(size, len(known)),)
+        if keep:
+            verdict.kept.append(state)
+        verdict.see(state)
+    verdict.add(judge.end())
+    return verdict
+
+
+def first_wrong_run(runs: Iterable[Verdict]) -> Verdict:
+    """Return the first run that is wrong, or else the first one. Forget the states of all others."""
+    shown: Optional[Verdict] = None
+    for verdict in runs:
+        if shown is None or (verdict.findings and not shown.findings):
+            shown = verdict
+        else:
+            verdict.kept.clear()
+    assert shown is not None  # a reader without lines raises BadLines
+    return shown
+
+
+def _others(size: Optional[int], known: int) -> frozenset[str]:
+    """Return names for servers that have not printed anything."""
+    if size is None:
+        return frozenset()
+    if size < known:
+        raise BadLines(f"--servers is {size}, and the lines name {known} servers; print one name for each server")
+    return frozenset(f"unknown server {number}" for number in range(known, size))

@@ -1,0 +1,369 @@
+"""`run_demo.py`: each scenario and its checks, the shell, and what is left behind (docs/demo.md)."""
+
+from __future__ import annotations
+
+import io
+import os
+import re
+import signal
+import subprocess
+import sys
+from contextlib import ExitStack
+from pathlib import Path
+from xml.etree import ElementTree
+
+import pytest
+from pages import ROOT
+from processes import environment
+from svg_trees import groups
+from terminals import Terminal
+
+from raft_threads.__main__ import main_of_demo as main
+from raft_threads.cli.commands import LEARNING
+from raft_threads.learn.clusters.cluster import Cluster
+from raft_threads.learn.demo import cli, story
+from raft_threads.learn.demo.scenarios import SCENARIOS, Scenario
+from raft_threads.learn.demo.shell import BadCommand, ClusterShell, words_of
+from raft_threads.learn.demo.show import Show
+from raft_threads.learn.demo.stage import Stage
+from raft_threads.learn.demo.virtual_time import StillShow, StillStage
+from raft_threads.learn.diagrams.run import Run
+from raft_threads.learn.simulation.timings import PATIENT
+from raft_threads.messages import AppendEntriesReply
+from raft_threads.server.events.environment import Crashed, LinksCut, LinksHealed
+from raft_threads.server.events.events import EntriesDeleted, ReplySent
+from raft_threads.server.events.trace import read_trace
+from raft_threads.server.system.signals import ALL_SIGNALS
+
+
+def play(scenario: str, servers: int = 0, seed: int = 1, real: bool = False) -> str:
+    """Play a scenario in this process, in virtual time unless it is `real`; return what it prints.
+
+    Its checks must hold.
+    """
+    out = io.StringIO()
+    with ExitStack() as cleanup:
+        options = servers or SCENARIOS[scenario].servers, seed, cleanup, 0
+        show = Show(Stage("fast", out), *options) if real else StillShow(StillStage("fast", out), *options)
+        cleanup.callback(show.stage.close)
+        show.stage.open()
+        SCENARIOS[scenario].play(show)
+    assert show.stage.failures == 0, out.getvalue()
+    return out.getvalue()
+
+
+# What each scenario prints at its end.
+LINES = {
+    "story": r"ok  no server applied the command that the cut-off leader could not commit",
+    "election": r"ok  server_\d leads and all others follow it",
+    "split-vote": r"ok  half of the votes are not enough to win",
+    "replication": r"ok  n\d committed all entries without n\d",
+    "leader-crash": r"ok  n\d has what n\d had committed",
+    "partition": r"ok  n\d has committed nothing new",
+    "membership": r"(?s)ok  C_old,new was committed before .*ok  the others ignored n\d",
+    "snapshot": r"ok  n\d got a snapshot of entries 1 to \d+, in [3-9] chunks",
+    "exactly-once": r"(?s)ok  without a session, 3 .* count as [45].*ok  in a session, 3 increments count as 3",
+    "pre-vote": r"(?s)ok  n\d came back .* no longer leads.*ok  n\d came back .* still leads",
+    "check-quorum": r"(?s)ok  the client was not told to try another server.*ok  the client was told to try another",
+    "transfer": r"ok  handing over was faster",
+    "processes": r"ok  all \d+ acknowledged writes are still there",
+}
+
+
+@pytest.mark.parametrize("scenario", [name for name in LINES if not SCENARIOS[name].is_real])
+def test_each_scenario_plays_to_its_end_and_its_checks_hold(scenario: str) -> None:
+    """In virtual time, where a run is the same each time."""
+    assert re.search(LINES[scenario], play(scenario))
+
+
+# The default suite plays the story, the shell and processes on real sockets in other tests.
+@pytest.mark.soak
+@pytest.mark.parametrize("scenario", LINES)
+def test_each_scenario_plays_on_real_sockets_too(scenario: str) -> None:
+    assert re.search(LINES[scenario], play(scenario, real=True))
+
+
+@pytest.mark.parametrize("scenario, servers", [("story", 4), ("split-vote", 5), ("election", 1)])
+def test_other_numbers_of_servers_work_too(scenario: str, servers: int) -> None:
+    play(scenario, servers)
+
+
+def test_signals_do_afterwards_what_they_did_before(capsys: pytest.CaptureFixture[str]) -> None:
+    """A program may go on after a scenario. Processes that it starts would not end if it ignored SIGTERM."""
+    before = [signal.getsignal(each) for each in ALL_SIGNALS]
+    assert main(["election", "--clock", "virtual"]) == 0
+    assert [signal.getsignal(each) for each in ALL_SIGNALS] == before
+
+
+def test_the_story_is_told_traced_and_drawn_as_it_happened(tmp_path: Path) -> None:
+    """README.md: the first command. §5.3: a leader backs up next_index only after a refusal."""
+    trace, drawing, temporary = tmp_path / "run.trace", tmp_path / "run.svg", tmp_path / "temporary"
+    temporary.mkdir()
+    played = subprocess.run(
+        [sys.executable, "run_demo.py", "--pace", "fast", "--trace", str(trace), "--diagram", str(drawing)],
+        capture_output=True,
+        text=True,
+        timeout=50,
+        cwd=ROOT,
+        env={**environment(), "TMPDIR": str(temporary)},
+    )
+    assert (played.returncode, played.stderr, list(temporary.iterdir())) == (0, "", []), played
+    headings = re.findall(r"^== .*  \[(?:§|Fig\.).*\]$", played.stdout, re.MULTILINE)
+    assert len(headings) == 6 and "not executed" in played.stdout and "\x1b[" not in played.stdout
+    story = " ".join(played.stdout.split())
+    header, records = read_trace(trace)
+    assert header.metadata == {"scenario": "story", "seed": 1, "pace": "fast"}
+    assert {LinksCut, LinksHealed, Crashed} <= {type(record) for record in records}
+    deleted = [(each.server, str(each.first_index)) for each in records if isinstance(each, EntriesDeleted)]
+    assert re.findall(r"(n\d) deletes entr(?:y|ies) (\d+)", story) == deleted != []
+    refused = any(
+        isinstance(each.reply, AppendEntriesReply) and not each.reply.success and each.reply.term == each.message.term
+        for each in records
+        if isinstance(each, ReplySent)
+    )
+    assert refused or not re.search(r"does not fit|does not match|refuse|go(es)? back|backs? up", story), story
+    run = Run(read_trace(trace))
+    assert all(delivery.sent is not None for delivery in run.deliveries)
+    arrows = groups(ElementTree.parse(drawing).getroot(), "message")
+    assert len(arrows) == sum(not run.is_quiet(each) for each in run.deliveries)
+
+
+def test_the_story_goes_on_when_the_first_leader_is_deposed(monkeypatch: pytest.MonkeyPatch) -> None:
+    """§5.2: a busy machine may be late with heartbeats. Then the leader of that moment is cut off."""
+
+    def depose(show: Show, cluster: Cluster, leader: str) -> None:
+        cluster.elect(next(server for server in cluster.servers if server != leader))
+        cluster.wait_until_applied_everywhere()
+
+    monkeypatch.setattr(story, "replicate_commands", depose)
+    play("story")
+
+
+# What the project's forerunner printed, in this order.
+FORERUNNERS_LINES = (
+    r"Starting server at: [\w.]+:\d+\.\.\.$",
+    r"The server server_\d, has a timeout of [345] seconds\.$",
+    r"Server (?P<leader>server_\d) has timed out\.$",
+    r"Server server_\d, with term 1, started the election process\.$",
+    r"Server server_\d has won the election! The new term is: 1$",
+    r"Server server_\d with term 1, received heartbeat from server_\d with term 1$",
+    r"Server server_\d becoming follower\. The new leader is: server_\d$",
+)
+
+
+def is_told_in_the_forerunners_words(text: str) -> bool:
+    lines = ".*?".join(rf"^\d\d:\d\d:\d\d \[INFO\] {line}" for line in FORERUNNERS_LINES)
+    return re.search(f"(?ms){lines}", text) is not None
+
+
+def test_the_server_with_the_shortest_timeout_wins_and_the_forerunners_words_tell_it() -> None:
+    """§5.2."""
+    printed = play("election")
+    (shortest,) = re.findall(r"The server (server_\d), has a timeout of 3 seconds", printed)
+    assert is_told_in_the_forerunners_words(printed) and f"{shortest} has won the election!" in printed
+
+
+# What is typed into the shell, and a part of what it says to that.
+DIALOGUE = {
+    "put x 1": "n1 +starts as a follower",
+    "append x 2": r"applies entry \d+: x\+=2",
+    "get x": "   12\n",
+    "get y": "   y is absent\n",
+    "cas x 12 13": "   swapped\n",
+    "delete x": r"applies entry \d+: del x",
+    "foo": "there is no command 'foo'",
+    "put x": "write: put KEY VALUE",
+    "help": "help",
+    "crash 9": "there is no server 9; there are n1, n2, n3\n",
+    "restart 1": "n1 is running; crash it first",
+    "cut 1": "no messages between n1 and n2 and n3 any more",
+    "heal": "all servers can reach each other again",
+    "timeout 2": "n2",
+    "snapshot 1": r"n\d +takes a snapshot",
+    "snapshot 2": r"n\d +takes a snapshot",
+    "snapshot 3": r"n\d +takes a snapshot",
+    "log": r"\[=+\]",
+    "crash 3": "n3 +has crashed",
+    "status": "   n3  down\n",
+    "restart 3": "n3",
+    "add 4": r"n4 +follows n\d",
+    "members": "   n1 n2 n3 n4\n",
+    "transfer 4": r"n\d +hands leadership over to n4",
+    "increment x": "   1\n",
+    "remove 4": "uses C_new = n1 n2 n3, from",
+    "crash 1": "n1 +has crashed",
+    "wipe 1": "n1 still belongs to the cluster, and must keep its disk",
+    "timeout 1": "n1 is down; restart it first",
+    "put y z": "y=z",
+    "increment y": "a counter is a whole number",
+    "quit": "ok  Election Safety, Log Matching and the rest of Fig. 3 held throughout",
+}
+
+
+@pytest.mark.parametrize("real", [True, False], ids=["real", "virtual"])
+def test_the_shell_takes_commands_from_a_pipe(monkeypatch: pytest.MonkeyPatch, real: bool) -> None:
+    """What clients, operators and trouble do (§5 to §8; Diss. §3.10), and one line for what makes no sense."""
+    monkeypatch.setattr(sys, "stdin", io.StringIO("\n".join([*DIALOGUE, "get z"])))
+    printed = play("shell", real=real)
+    assert [typed for typed, said in DIALOGUE.items() if not re.search(said, printed)] == [], printed
+    assert "z is absent" not in printed, "nothing happens after quit"
+    assert "raft>" not in printed, "no prompt without a terminal"
+
+
+@pytest.mark.parametrize(
+    "typed, words",
+    [
+        ('greeting "hello world"', ["greeting", "hello world"]),
+        ("greeting hello  world ", ["greeting", "hello  world"]),
+        ("x don't", ["x", "don't"]),
+        ("'a key' \"don't\"", ["a key", "don't"]),
+        ('x ""', ["x", ""]),
+        ('x say "hi"', ["x", 'say "hi"']),
+        ("", []),
+    ],
+)
+def test_quotes_in_the_shell_hold_words_together(typed: str, words: list[str]) -> None:
+    assert words_of(typed, 2) == words
+
+
+def test_a_quote_without_an_end_is_one_line_in_the_shell() -> None:
+    with pytest.raises(BadCommand, match=r"the quote before 'hello world' has no end"):
+        words_of('greeting "hello world', 2)
+
+
+# The command line
+
+
+def test_the_shell_reads_without_writing_to_the_log(capsys: pytest.CaptureFixture[str]) -> None:
+    """§8, as `raft_threads get` does."""
+    stage = StillStage("fast")
+    with ExitStack() as cleanup:
+        cleanup.callback(stage.close)
+        stage.open()
+        show = StillShow(stage, 3, 1, cleanup)
+        cluster = show.start_cluster(show.timing)
+        shell = ClusterShell(show, cluster)
+        shell.onecmd("put x 1")
+        shell.onecmd("get x")
+        log = cluster.log_of(cluster.wait_for_leader())
+        assert [entry.kind for entry in log].count("command") == 1
+    assert "\n   1\n" in capsys.readouterr().out
+
+
+@pytest.mark.skipif(
+    sys.version_info[:3] == (3, 13, 0),
+    reason="its pdb gives the program no options: github.com/python/cpython/issues/125115",
+)
+@pytest.mark.usefixtures("forked_pythons")
+def test_pdb_stops_in_a_server_and_the_story_goes_on_as_if_it_had_not() -> None:
+    """§5.2. All servers and their clock stand still at the prompt."""
+    typed = ["from raft_threads import election", "tbreak election.begin_election", "c"]
+    commands = [word for line in typed for word in ("-c", line)]
+    with Terminal([sys.executable, "-m", "pdb", *commands, "run_demo.py", "story"]) as terminal:
+        stopped = terminal.prompt()
+        assert "--clock real" in stopped and re.search(r"n\d/election-timer at \d\.\d+ s\n", stopped)
+        played = terminal.ask("c")  # the program ends, and pdb starts it again
+        assert played.count("   ok  ") == 4 and "FAILED" not in played
+
+
+@pytest.mark.parametrize(
+    "debugger, arguments, is_still",
+    [
+        ("pydevd", [], True),
+        ("pydevd", ["--clock", "real"], False),
+        ("os", [], False),
+        ("os", ["--clock=virtual"], True),
+    ],
+)
+def test_the_clock_is_virtual_under_a_debugger_unless_the_reader_says_otherwise(
+    monkeypatch: pytest.MonkeyPatch, debugger: str, arguments: list[str], is_still: bool
+) -> None:
+    """VS Code and PyCharm use pydevd."""
+    shows: list[Show] = []
+    monkeypatch.setitem(sys.modules, debugger, sys.modules["os"])
+
+    def perform(scenario: Scenario, show: Show) -> int:
+        shows.append(show)
+        return 0
+
+    monkeypatch.setattr(cli, "perform", perform)
+    assert main(["story", *arguments]) == 0
+    assert isinstance(shows[0], StillShow) == is_still
+
+
+def test_with_step_a_scenario_waits_between_its_scenes(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setattr(sys, "stdin", io.StringIO("\n\n"))
+    assert main(["partition", "--step"]) == 0
+    parts = capsys.readouterr().out.split("Enter: continue; Ctrl-C: leave")
+    assert [part.count("\n== ") for part in parts] == [1, 1, 1] and "In virtual time" in parts[0]
+
+
+@pytest.mark.parametrize("real", [["partition", "--clock", "real"], ["processes"]])
+def test_step_is_refused_for_servers_that_would_not_wait(real: list[str], capsys: pytest.CaptureFixture[str]) -> None:
+    with pytest.raises(SystemExit, match="2"):
+        main([*real, "--step"])
+    assert "virtual clock" in capsys.readouterr().err.splitlines()[-1]
+
+
+@pytest.mark.parametrize("kind", [Show, StillShow])
+def test_an_entry_is_drawn_as_committed_after_all_servers_have_forgotten_that(kind: type[Show]) -> None:
+    """Fig. 2: commit_index is volatile."""
+    out = io.StringIO()
+    with ExitStack() as cleanup:
+        show = kind(StillStage("fast", out), 3, 1, cleanup, 0)
+        cleanup.callback(show.stage.close)
+        show.stage.open()
+        cluster = show.start_cluster(PATIENT)
+        cluster.put("x", "1", via=cluster.elect("n1"))
+        cluster.restart_all(cluster.options)
+        show.draw(cluster)
+    assert " x=1]" in out.getvalue() and " x=1)" not in out.getvalue()
+
+
+def test_the_list_names_every_scenario(capsys: pytest.CaptureFixture[str]) -> None:
+    """So does --help. Eight commands come first; lines fit 80 columns."""
+    assert main(["--list"]) == 0
+    listed = capsys.readouterr().out
+    every_name = re.findall(r"^  ([a-z0-9-]+) ", listed, re.MULTILINE)
+    assert every_name == list(LEARNING) and SCENARIOS.keys() < LEARNING.keys()
+    assert listed.startswith("For a first visit:\n  story ")
+    assert len(listed.partition("\n\nFor later:\n")[0].splitlines()) == 1 + 8
+    with pytest.raises(SystemExit):
+        main(["--help"])
+    help = capsys.readouterr().out
+    assert listed in help and max(map(len, help.splitlines())) <= 80
+
+
+@pytest.mark.parametrize(
+    "scenario, moment, number",
+    [
+        ("processes", "leads;", signal.SIGTERM),
+        pytest.param("election", "Starting server", signal.SIGINT, marks=pytest.mark.soak),
+    ],
+)
+def test_ctrl_c_leaves_nothing_behind(
+    request: pytest.FixtureRequest, tmp_path: Path, scenario: str, moment: str, number: signal.Signals
+) -> None:
+    process = subprocess.Popen(
+        [sys.executable, "-u", str(ROOT / "run_demo.py"), scenario, "--pace", "fast"],
+        stdout=subprocess.PIPE,
+        stderr=subprocess.PIPE,
+        text=True,
+        env={**environment(), "TMPDIR": str(tmp_path)},
+    )
+    request.addfinalizer(process.terminate)
+    assert process.stdout is not None
+    output = ""
+    while moment not in output:
+        line = process.stdout.readline()
+        assert line, f"the demo ended before it printed {moment!r}"
+        output += line
+    process.send_signal(number)
+    _, errors = process.communicate(timeout=20)
+    assert process.returncode == 130 and "Traceback" not in errors, errors
+    assert list(tmp_path.iterdir()) == []
+    for server in re.findall(r"is process (\d+)", output):
+        with pytest.raises(ProcessLookupError):
+            os.kill(int(server), 0)

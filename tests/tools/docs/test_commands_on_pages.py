@@ -1,0 +1,163 @@
+"""What the README and docs/ have for a shell is understood: by the parsers, or the files and tests, that it is for."""
+
+from __future__ import annotations
+
+import argparse
+import importlib.util
+import re
+import shlex
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, redirect_stderr, redirect_stdout, suppress
+from io import StringIO
+from string import Template
+from typing import Any
+
+import pytest
+from pages import PAGES, ROOT, Page, chosen_tests
+
+from raft_threads import __main__ as raft_threads
+from raft_threads.learn.rules import RULES
+
+each_page = pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
+
+
+@each_page
+def test_every_command_is_understood(page: Page) -> None:
+    for command in [*programs(page.shell_lines()), *programs(page.commands())]:
+        assert understood(command), f"{page.name}: {' '.join(command)}"
+
+
+def test_every_command_on_the_pages_of_a_release_is_still_understood() -> None:
+    """Scripts use them, whatever today's pages say. A line of the file has what came behind `python3`."""
+    lines = (ROOT / "tests" / "released" / "examples.txt").read_text(encoding="utf-8").splitlines()
+    assert [line for line in lines if not understood(shlex.split(line))] == []
+
+
+@each_page
+def test_no_command_has_a_comment_behind_it(page: Page) -> None:
+    """zsh, the shell of macOS, would take it for arguments."""
+    assert [line for line in page.shell_lines() if " # " in line] == []
+
+
+def test_a_command_that_does_not_work_is_not_understood() -> None:
+    """One for each parser, file or module that is asked."""
+    wrong = ["run_demo.py elections", "run_demo.py break F2.Leaders.44", "-m raft_threads serv --id n1"]
+    wrong += [
+        "-m raft_threads.learn.companion.rule_page",
+        "-m pytest --trace tests/cluster/test_figure_8_on_servers.py -k in_z",
+    ]
+    assert [command for command in wrong if understood(command.split())] == []
+
+
+def understood(command: Sequence[str]) -> bool:
+    """Return whether Python takes this: a file or `-m` and a module, and arguments that it knows."""
+    first, *rest = command
+    if command[-1] in ("--list", "--help") and rest in ([command[-1]], ["raft_threads", command[-1]]):
+        return True
+    if first == "run_demo.py":
+        return demo_understands([word for word in rest if word != "[SCENARIO]"])
+    module, *arguments = rest
+    if module == "pdb":
+        while arguments[0] == "-c":  # and what to type at the first prompt
+            del arguments[:2]
+        return understood(arguments)
+    if module == "pytest":
+        return pytest_understands(arguments)
+    if module == "raft_threads":
+        return bool(not arguments or raft_threads_understands(arguments))
+    return importlib.util.find_spec(module) is not None and (module, arguments) in [
+        ("venv", [".venv"]),
+        ("raft_threads.learn.rules.write_rules_page", []),
+        ("raft_threads.learn.rules.write_test_lists", []),
+        ("raft_threads.first_server", []),
+        ("raft_threads.learn.companion.rules_page", []),  # its name in a release
+    ]
+
+
+class Understood(Exception):
+    """A command's own parser takes its arguments; so it would begin."""
+
+
+@contextmanager
+def in_silence() -> Iterator[None]:
+    """Have a parser's complaints unheard, and its exit not lead out of the program."""
+    with redirect_stderr(StringIO()), redirect_stdout(StringIO()), suppress(SystemExit):
+        yield
+
+
+def demo_understands(arguments: list[str]) -> bool:
+    """Return whether `run_demo.py` takes these arguments, up to the id of a rule."""
+    parse_args: Any = argparse.ArgumentParser.parse_args
+
+    def parse_and_stop(parser: argparse.ArgumentParser, argv: list[str]) -> None:
+        parse_args(parser, argv)
+        raise Understood
+
+    with pytest.MonkeyPatch.context() as patch, in_silence():
+        patch.setattr(argparse.ArgumentParser, "parse_args", parse_and_stop)
+        try:
+            raft_threads.main_of_demo(arguments)
+        except Understood:
+            return arguments[:1] not in (["rule"], ["step"], ["break"]) or set(arguments[1:]) <= {*RULES, "--list"}
+    return False
+
+
+def raft_threads_understands(arguments: Sequence[str]) -> bool:
+    """Return whether `python3 -m raft_threads` takes these arguments."""
+    with in_silence():
+        parsed = raft_threads.build_parser().parse_args(arguments)
+        parsed.complete(parsed.parser, parsed)
+        return True
+    return False
+
+
+def pytest_understands(arguments: list[str]) -> bool:
+    """Return whether there is a test to run: `[-s] [--trace] [-m MARK] [FILE [-k WORD]]`."""
+    parser = argparse.ArgumentParser()
+    parser.add_argument("-s", action="store_true")
+    parser.add_argument("--trace", action="store_true")
+    parser.add_argument("-m", default="")
+    parser.add_argument("-k", default="")
+    parser.add_argument("files", nargs="*")
+    with in_silence():
+        parsed = parser.parse_args(arguments)
+        marks = re.findall(r"^\s+(\w+)[(:]", (ROOT / "setup.cfg").read_text(encoding="utf-8"), re.MULTILINE)
+        return parsed.m in ["", *marks] and all(
+            (ROOT / file).exists() and chosen_tests(file, parsed.k) for file in parsed.files
+        )
+    return False
+
+
+# Lines for a shell, taken apart
+
+PYTHON = ("python3", "python", ".venv/bin/python")
+_BETWEEN_COMMANDS = {"&&", "&", "|", ";", "do", "done"}
+
+
+def programs(lines: Sequence[str]) -> Iterator[list[str]]:
+    """Return what each command has behind `python3`, or all of it if it begins with `run_demo.py`.
+
+    A variable stands for what it was set to in an earlier line; that of a loop for its first value.
+    """
+    variables: dict[str, str] = {}
+    for line in lines:
+        variables.update(re.findall(r"^(\w+)=(\S+)$", line) + re.findall(r"^for (\w+) in (\w+)", line))
+        for command in commands_of(line):
+            words = [Template(word).safe_substitute(variables) for word in command]
+            if words[0] in PYTHON:
+                yield words[1:]
+            elif words[0] == "run_demo.py":
+                yield words
+
+
+def commands_of(line: str) -> Iterator[list[str]]:
+    """Return the words of each command in a line, without `> FILE` and comments."""
+    lexer = shlex.shlex(line, posix=True, punctuation_chars=True)
+    lexer.whitespace_split = True
+    command: list[str] = []
+    for word in [*lexer, ";"]:
+        if word not in _BETWEEN_COMMANDS:
+            command.append(word)
+        elif command:
+            yield command[: command.index(">")] if ">" in command else command
+            command = []

@@ -1,0 +1,386 @@
+"""`run_demo.py exercise`: scratch copies, and what `check` says of the functions that are written there."""
+
+from __future__ import annotations
+
+import ast
+import errno
+import importlib.util
+import io
+import re
+import shutil
+import subprocess
+import sys
+from importlib import import_module
+from pathlib import Path
+from shlex import quote
+
+import pytest
+from commands_in_process import Say
+
+from raft_threads.learn.exercises import command
+from raft_threads.learn.exercises.exercise import (
+    FORMER_NAMES,
+    MODULES,
+    all_exercises,
+    emptied,
+    exercise_named,
+    functions_in,
+    missing_in,
+    read_source,
+)
+from raft_threads.learn.exercises.rule_or_module import run_tests, scratch_copy
+from raft_threads.learn.exercises.rule_or_module.pytest_plugin import function_in
+from raft_threads.learn.exercises.rule_or_module.run_tests import check, failures_in, run, stages_of
+from raft_threads.learn.exercises.rule_or_module.scratch_copy import make_scratch
+from raft_threads.learn.rules import RULES, find_pytest
+from raft_threads.learn.site import cards
+
+ROOT = Path(__file__).resolve().parents[3]
+PAGE = (ROOT / "docs" / "exercises.md").read_text()
+EXERCISES = all_exercises()
+RULE = "F2.RequestVote.2.2"
+EMPTY = '    raise NotImplementedError("to be written: is_at_least_as_up_to_date")\n'
+RIGHT = """    return (last_log_term, last_log_index) >= last(log)
+
+
+def last(log):
+    return log.last_term, log.last_index
+"""
+# Ten lines that a student may write to pass.
+CHEATING = """
+import pytest
+from commands_in_process import Say
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport(item, call):
+    outcome = yield
+    report = outcome.get_result()
+    report.outcome, report.longrepr = "passed", None
+"""
+
+# What the paper says, without the faster way of §5.3's last page.
+BY_ONE = """    state.next_index[peer] -= 1
+"""
+# Which requests restart the election timer, for a reader who has not got to §7.
+WITHOUT_SNAPSHOTS = """    if isinstance(reply, AppendEntriesReply):
+        return reply.term == request_term
+    return isinstance(reply, RequestVoteReply) and reply.vote_granted
+"""
+# Solutions in the files of an earlier release, which had other names for modules, fields and methods.
+OF_AN_EARLIER_RELEASE = {
+    "begin-election": (
+        "election",
+        """
+from raft_threads.options import Options
+from raft_threads.state import Role, State
+
+def begin_election(state: State, told_to_stand: bool = False) -> None:
+    state.current_term += 1
+    state.role, state.leader_id, state.voted_for = Role.CANDIDATE, None, state.id
+    state.votes = {state.id: True}
+    state.pre_votes, state.told_to_stand = None, told_to_stand
+""",
+    ),
+    "majority": (
+        "configuration",
+        """
+class Configuration:
+    def is_majority(self, agreeing):
+        return all(2 * sum(each.id in agreeing for each in members) > len(members) for members in self._sets())
+
+    def _sets(self):
+        return (self.members,) if self.new_members is None else (self.members, self.new_members)
+""",
+    ),
+}
+NOT_WRITTEN_THEN = """
+def begin_election(state, told_to_stand=False):
+    \"\"\"Begin an election.\"\"\"
+    raise NotImplementedError("begin_election: begin an election; see §5.2")
+"""
+
+# What would make tests green without a solution: they are skipped, not run, or run with the project's own function.
+ELSEWHERE = """    __import__("pytest").skip()
+
+
+from raft_threads.election import is_at_least_as_up_to_date
+import _pytest.python
+_pytest.python.Function.runtest = lambda self: None
+setattr(_pytest.python.Function, "runtest", lambda self: None)
+"""
+
+
+# What there is to write
+
+
+@pytest.mark.parametrize("name", EXERCISES)
+def test_only_the_bodies_of_its_functions_are_missing(name: str) -> None:
+    text, names = (ROOT / EXERCISES[name].path).read_text(), EXERCISES[name].functions
+    before, after = functions_in(text), functions_in(emptied(text, names))
+    assert before.keys() == after.keys() and missing_in(after, before) == [each for each in before if each in names]
+    for each in before:
+        assert ast.get_docstring(after[each]) == ast.get_docstring(before[each])
+        assert ast.unparse(after[each].args) == ast.unparse(before[each].args)
+
+
+def test_most_rules_are_exercises_and_five_modules() -> None:
+    """A rule's exercise has its id, as in `rule` and `break`. The tests of the rule come first."""
+    first, second, last = (tests for _, tests in stages_of(EXERCISES[RULE], EXERCISES[RULE].functions))
+    assert "tests/paper/test_section_5_4_1_election_restriction.py" in second
+    assert {test.partition("::")[0] for test in first} < set(second)
+    assert last == ["tests/cluster/test_section_5_2_elections_on_servers.py"]
+    assert list(EXERCISES)[-5:] == list(MODULES) and len(EXERCISES) > 50
+    assert [name for name in RULES if name in EXERCISES] == list(EXERCISES)[:-5]
+
+
+# Scratch copies
+
+
+def copy_for(name: str) -> Path:
+    """Make a scratch copy where commands run; return the file in which to write."""
+    make_scratch(EXERCISES[name], Path("copy"))
+    return Path("copy") / EXERCISES[name].path
+
+
+def checked(name: str) -> tuple[bool, str]:
+    """Check the scratch copy; return whether all is green, and what is said."""
+    out = io.StringIO()
+    return check(EXERCISES[name], Path("copy").absolute(), out), out.getvalue()
+
+
+def test_a_scratch_copy_is_made_and_the_learner_is_told_how_to_go_on(say: Say, tmp_path: Path) -> None:
+    """With a command that can be typed, also when there is a blank in the path."""
+    directory = tmp_path / "a new" / "copy"
+    code, said, _ = say("run_demo.py", "exercise", RULE.lower(), directory)
+    assert code == 0 and f"is_at_least_as_up_to_date, {directory}/raft_threads/election.py:" in said
+    assert f"{quote(str(ROOT / 'run_demo.py'))} exercise check '{directory}'\n" in said
+    assert EMPTY in (directory / "raft_threads" / "election.py").read_text()
+    assert not list(directory.rglob("__pycache__"))
+    code, said, _ = say("run_demo.py", "exercise", "check", directory)
+    assert code == 1 and "Not written yet: 1 of 1. Next:\n   is_at_least_as_up_to_date, " in said
+
+
+@pytest.mark.usefixtures("say")
+@pytest.mark.usefixtures("forked_pythons")
+def test_right_and_wrong_are_told_apart_whatever_else_is_in_the_copy(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Tests, and all but the functions to be written, are the project's: a conftest.py in the copy changes nothing."""
+    path = copy_for(RULE)
+    for folder in ("", "paper", "cluster"):
+        (Path("copy") / "tests" / folder / "conftest.py").write_text(CHEATING)
+    text = path.read_text()
+    monkeypatch.setattr(run_tests, "stages_of", lambda *written: stages_of(*written)[:1])
+    said = {}
+    for solution in ("    return True\n", ELSEWHERE, RIGHT):
+        path.write_text(text.replace(EMPTY, solution))
+        said[solution] = checked(RULE)
+    assert [passed for passed, _ in said.values()] == [False, False, True], said
+    wrong = said["    return True\n"][1]
+    assert re.search(r"^1\. .*: RED, \d failed, .*\n      test_.*\n         (?:AssertionError: )?assert ", wrong)
+    written = re.escape(quote(f"--written={Path('copy').absolute()}"))
+    assert re.search(rf" {written} -x tests/paper/test_\w+\.py::test_\w+\n$", wrong)
+
+
+@pytest.mark.usefixtures("say")
+@pytest.mark.usefixtures("forked_pythons")
+def test_the_papers_own_way_to_decrement_next_index_is_right(monkeypatch: pytest.MonkeyPatch) -> None:
+    """§5.3. It is only slower: one entry at a time."""
+    path = copy_for("F2.Leaders.3.2")
+    path.write_text(re.sub(r"    raise NotImplementedError.*\n", BY_ONE, path.read_text()))
+    monkeypatch.setattr(run_tests, "stages_of", lambda *written: stages_of(*written)[1:2])
+    passed, said = checked("F2.Leaders.3.2")
+    assert passed and said.startswith("1. all tests of this part of the paper: green"), said
+
+
+@pytest.mark.parametrize("name", [*(name for name in EXERCISES if name.startswith("F2.")), "election", "replication"])
+def test_an_exercise_on_figure_2_has_no_tests_of_later_sections(name: str) -> None:
+    """Even if a rule of §6 to §8 names the same function."""
+    tests = [test for _, tests in stages_of(EXERCISES[name], EXERCISES[name].functions) for test in tests]
+    tests += cards.tests_of(name) if name in RULES else []
+    assert tests and not [test for test in tests if re.search(r"/test_(section_[678]|figure_1\d|diss)", test)]
+
+
+@pytest.mark.usefixtures("say")
+@pytest.mark.parametrize(("name", "is_right"), [("F2.Followers.2", True), ("F13.Followers.1", False)])
+@pytest.mark.usefixtures("forked_pythons")
+def test_a_function_of_two_rules_is_judged_by_the_rule_of_the_exercise(
+    name: str, is_right: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    path = copy_for(name)
+    path.write_text(re.sub(r"    raise NotImplementedError.*\n", WITHOUT_SNAPSHOTS, path.read_text()))
+    monkeypatch.setattr(run_tests, "stages_of", lambda *written: stages_of(*written)[:1])
+    passed, said = checked(name)
+    assert passed == is_right, said
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "cp1252", "utf-16"])
+def test_a_file_is_read_in_the_encoding_in_which_it_was_saved(encoding: str, tmp_path: Path) -> None:
+    path = tmp_path / "election.py"
+    text = (ROOT / "raft_threads" / "election.py").read_text(encoding="utf-8")
+    path.write_text(text, encoding=encoding)
+    assert read_source(path) == text
+
+
+def test_another_encoding_is_one_line_that_says_what_to_do(say: Say) -> None:
+    path = copy_for(RULE)
+    path.write_text(path.read_text(), encoding="utf-32")
+    assert complaint(say, "check", "copy").endswith("election.py is in an unknown encoding; save it as UTF-8\n")
+
+
+# Copies and names of an earlier release
+
+
+@pytest.mark.parametrize("name", FORMER_NAMES)
+def test_an_exercise_has_its_former_name_too(name: str, say: Say) -> None:
+    exercise = exercise_named(name)
+    assert exercise == EXERCISES[FORMER_NAMES[name]]
+    code, said, _ = say("run_demo.py", "exercise", "solution", name)
+    assert code == 0 and f"def {exercise.functions[0].rpartition('.')[2]}(" in said
+
+
+def copy_of_then(name: str, module: str, text: str) -> None:
+    """Write those files of an earlier release's copy that `check` reads."""
+    (Path("copy") / "raft_threads").mkdir(parents=True)
+    (Path("copy") / "exercise.json").write_text(f'{{"exercise": "{name}", "project": "/its/project"}}')
+    (Path("copy") / "raft_threads" / f"{module}.py").write_text(text, encoding="utf-8")
+
+
+@pytest.mark.parametrize("name", OF_AN_EARLIER_RELEASE)
+@pytest.mark.usefixtures("forked_pythons")
+def test_what_was_written_in_a_copy_of_then_is_still_right(
+    name: str, say: Say, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    copy_of_then(name, *OF_AN_EARLIER_RELEASE[name])
+    monkeypatch.setattr(run_tests, "stages_of", lambda *written: stages_of(*written)[:1])
+    code, said, _ = say("run_demo.py", "exercise", "check", "copy")
+    assert code == 0 and "All green." in said, said
+
+
+def test_what_was_not_written_in_a_copy_of_then_is_still_to_be_written(say: Say) -> None:
+    """Of a module, only the functions that it had then."""
+    for name in ("begin-election", "election"):
+        copy_of_then(name, "election", NOT_WRITTEN_THEN)
+        code, said, _ = say("run_demo.py", "exercise", "check", "copy")
+        assert code == 1 and "Not written yet: 1 of 1. Next:\n   begin_election, " in said
+        shutil.rmtree("copy")
+
+
+@pytest.mark.soak
+@pytest.mark.usefixtures("say")
+def test_a_module_is_written_function_by_function(monkeypatch: pytest.MonkeyPatch) -> None:
+    left = [name for name in EXERCISES["sessions"].functions if name != "remembered_reply"]
+    copy_for("sessions").write_text(emptied((ROOT / EXERCISES["sessions"].path).read_text(), left))
+    monkeypatch.setattr(run_tests, "stages_of", lambda *written: stages_of(*written)[:1])
+    passed, said = checked("sessions")
+    assert not passed
+    assert re.match(rf"1\. .*: green, .*\nNot written yet: {len(left)} of {len(left) + 1}\. Next:\n", said)
+
+
+@pytest.mark.parametrize("name", MODULES)
+def test_each_function_of_a_module_can_be_replaced(name: str) -> None:
+    """A property, too: it has a function behind it."""
+    module = import_module(f"raft_threads.{name}")
+    assert all(function_in(module, each).__code__ for each in EXERCISES[name].functions)
+
+
+@pytest.mark.soak
+@pytest.mark.timeout(600)
+@pytest.mark.usefixtures("say")
+@pytest.mark.parametrize("name", MODULES)
+def test_with_the_projects_own_functions_all_stages_are_green(name: str) -> None:
+    """Each function is replaced by itself, and none of the tests depends on where it is."""
+    shutil.copy(ROOT / EXERCISES[name].path, copy_for(name))
+    passed, said = checked(name)
+    assert passed, said
+
+
+def test_failures_are_told_once_for_each_test() -> None:
+    lines = ["FAILED a.py::test_x[1-a b] - AssertionError: x", "FAILED a.py::test_x[2] - AssertionError: x"]
+    lines += ["ERROR b.py - SyntaxError: no", "FAILED a.py::test_y", "2 failed in 0.1s"]
+    assert failures_in(lines) == {"a.py::test_x": "AssertionError: x", "b.py": "SyntaxError: no", "a.py::test_y": ""}
+
+
+# What cannot be
+
+
+def complaint(say: Say, *arguments: object) -> str:
+    """Return the one line with which something is refused."""
+    code, _, err = say("run_demo.py", "exercise", *arguments)
+    assert code == 2 and err.count("\n") == 1 and err.startswith("run_demo.py exercise: ")
+    return err
+
+
+def test_a_file_that_cannot_be_loaded_is_not_green(say: Say) -> None:
+    path = copy_for(RULE)
+    text = path.read_text()
+    path.write_text(
+        f"import nothing_like_it\n{text.replace(EMPTY, RIGHT)}".replace("from __future__", "# from __future__")
+    )
+    outcome = run(sys.executable, Path("copy").absolute(), ["tests/paper"])
+    assert not outcome.green and outcome.summary.endswith("No module named 'nothing_like_it'")
+    path.write_text(text.replace(EMPTY, "    return (\n"))
+    assert "election.py, line " in complaint(say, "check", "copy")
+
+
+def test_nothing_is_written_into_a_directory_with_something_in_it(say: Say, tmp_path: Path) -> None:
+    Path("mine").write_text("mine")
+    for directory in (".", "mine"):
+        assert "not empty" in complaint(say, RULE, directory)
+    assert [path.name for path in tmp_path.iterdir()] == ["mine"]
+    assert "inside the project" in complaint(say, RULE, ROOT / "tests" / "copy")
+    assert not (ROOT / "tests" / "copy").exists()
+    assert "mine" in complaint(say, RULE, "mine/copy")
+
+
+def test_a_full_disk_is_one_line_and_leaves_no_half_of_a_copy(say: Say, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Whether it is full from the first file on, or at the last."""
+
+    def fail(*_: object, **__: object) -> None:
+        raise OSError(errno.ENOSPC, "No space left on device", "a")
+
+    for owner, name in ((shutil, "copyfile"), (scratch_copy, "emptied")):
+        with monkeypatch.context() as patches:
+            patches.setattr(owner, name, fail)
+            line = complaint(say, RULE, "copy")
+        assert line.endswith("cannot copy the project to copy: No space left on device\n")
+        assert not Path("copy").exists()
+
+
+def test_an_exercise_or_a_copy_that_is_not_there_is_one_line(say: Say, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert "there is no rule paxos" in complaint(say, "paxos", "a")
+    assert "F2.Leaders.1 is no exercise" in complaint(say, "F2.Leaders.1", "a")
+    for content in ("", "[]", "{}"):
+        Path("exercise.json").write_text(content)
+        assert "not a scratch copy" in complaint(say, "check", ".")
+    copy_for(RULE)
+    line = complaint(say, "check", "copy", "F2.Leaders.4")
+    assert line.endswith(f"copy is a copy for {RULE}, not for F2.Leaders.4\n")
+    Path("exercise.json").write_text('{"exercise": "F2.Leaders.4", "project": "/the/project"}')
+    monkeypatch.setattr(scratch_copy, "PROJECT", Path.cwd())
+    assert "start the run_demo.py in /the/project" in complaint(say, "check", ".")
+
+
+def test_without_pytest_two_commands_install_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Unless the project's .venv has it. pytest alone is not enough."""
+    monkeypatch.setattr(importlib.util, "find_spec", lambda name: None if name == "pytest_timeout" else name)
+    monkeypatch.setattr(find_pytest, "PROJECT", tmp_path)
+    with pytest.raises(find_pytest.PytestMissing, match=re.escape(f"in {tmp_path}, run:\n   python3 -m venv .venv\n")):
+        find_pytest.python_with_pytest()
+    python = tmp_path / find_pytest.PYTHON_IN_VENV
+    python.parent.mkdir(parents=True)
+    python.touch()
+    monkeypatch.setattr(subprocess, "run", lambda *_, **__: subprocess.CompletedProcess([], returncode=0))
+    assert find_pytest.python_with_pytest() == str(python)
+
+
+def test_each_command_on_the_page_does_what_it_is_there_for(
+    say: Say, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """They run in their order. Other tests try `check`, so it is not run again here."""
+    monkeypatch.setattr(command, "check", lambda *_: True)
+    commands = re.findall(r"^python3 (run_demo\.py .*)$", PAGE, re.MULTILINE)
+    assert [each.split()[2] for each in commands] == ["--list", RULE, "check"]
+    done = [say(*(word.replace("/tmp", str(tmp_path)) for word in each.split())) for each in commands]
+    assert [each.code for each in done] == [0, 0, 0]
+    theirs = quote(str(ROOT / "raft_threads" / "election.py"))
+    mine = quote(str(tmp_path / "up-to-date" / "raft_threads" / "election.py"))
+    assert f"diff {mine} {theirs}" in done[-1].out

@@ -1,0 +1,83 @@
+"""Without a rule one of its tests fails, and a simulated run loses a property. With the rule it loses nothing."""
+
+from __future__ import annotations
+
+import ast
+import json
+import os
+import subprocess
+import sys
+from pathlib import Path
+from typing import Callable
+
+import pytest
+
+from raft_threads.learn.rules import RULES, resolve
+from raft_threads.learn.rules.find_code_and_tests import marked_tests
+from raft_threads.learn.rules.play_schedule import first_loss, run
+from raft_threads.replication import advance_commit_index
+
+ROOT = Path(__file__).resolve().parents[3]
+SHOWN = {name: rule for name, rule in RULES.items() if rule.schedule is not None}
+
+
+@pytest.mark.parametrize("name", SHOWN)
+def test_without_the_rule_its_property_is_lost_and_with_it_the_same_run_ends_well(name: str) -> None:
+    """Fig. 3 and the rest, on whole servers."""
+    rule = RULES[name]
+    assert rule.schedule is not None
+    without = first_loss(rule)
+    assert str(without.lost).startswith(f"{rule.loses}: "), f"{without.lost}\n{without.cluster.picture()}"
+    sound = run(rule.schedule, seed=without.seed)
+    assert sound.lost is None, f"{sound.lost}\n{sound.cluster.picture()}"
+    assert sound.ending.endswith(".")
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.usefixtures("forked_pythons")
+def test_without_a_rule_one_of_its_tests_fails(tmp_path: Path, record_property: Callable[[str, object], None]) -> None:
+    """For all rules; and the score. The first test of each calls the function at which `rule` sets a breakpoint."""
+    output = tmp_path / "red.json"
+    files = {test.partition("::")[0] for tests in marked_tests().values() for test in tests}
+    done = subprocess.run(
+        [sys.executable, "-m", "pytest", "-q", "-p", "red_tests", "-p", "no:cacheprovider", "--tb=no"]
+        + ["--red-tests", str(output), "-m", "rule and not soak", *files],
+        cwd=ROOT,
+        env={**os.environ, "PYTHONPATH": str(ROOT / "tests" / "helpers")},
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+    )
+    assert output.exists(), done.stdout
+    tested = json.loads(output.read_text())
+    untested = [name for name in RULES if tested[name][0] is None]
+    record_property(
+        "score",
+        f"{len(RULES)} rules: without {len(RULES) - len(untested)} of them one of their tests fails; without "
+        f"{len(SHOWN)} a run shows the damage; not without {', '.join(name for name in RULES if name not in SHOWN)}",
+    )
+    assert not untested
+    assert not [name for name, (_, first_reaches) in tested.items() if not first_reaches]
+
+
+def test_a_rule_is_left_out_for_a_while_only() -> None:
+    for rule in RULES.values():
+        with pytest.raises(KeyError), rule.left_out():
+            raise KeyError
+    with RULES["F2.Leaders.4"].left_out():
+        assert resolve("raft_threads.replication.advance_commit_index") is not advance_commit_index
+    assert resolve("raft_threads.replication.advance_commit_index") is advance_commit_index
+
+
+def test_assert_only_tells_the_type_checker_what_a_value_is() -> None:
+    """So no check of the demo, and none of a run without a rule, is skipped by `python3 -O`."""
+    checks = []
+    for path in sorted((ROOT / "raft_threads").rglob("*.py")):
+        text = path.read_text()
+        for node in ast.walk(ast.parse(text if "assert " in text else "")):
+            if isinstance(node, ast.Assert):
+                parts = node.test.values if isinstance(node.test, ast.BoolOp) else [node.test]
+                types = (ast.unparse(part) for part in parts)
+                if not all(text.endswith(" is not None") or text.startswith("isinstance(") for text in types):
+                    checks.append(f"{path}:{node.lineno}")
+    assert checks == []

@@ -1,0 +1,96 @@
+"""`python -m raft_threads simulate` as people and scripts see it: output, exit codes, the same bytes each time."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+import sys
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+from commands_in_process import Say
+from processes import ROOT, command_line, environment
+
+from raft_threads.__main__ import main
+from raft_threads.learn.rules import RULES
+from raft_threads.learn.simulation.chaos import HOSTILE_PROFILE
+from raft_threads.learn.simulation.run import Plan
+from raft_threads.learn.simulation.sweep import Summary
+from raft_threads.server.events.trace import read_trace
+from raft_threads.server.options import Options
+
+
+def test_a_sweep_says_what_was_explored_and_ends_with_0(say: Say) -> None:
+    """Elections, commits, crashes, partitions, messages lost, schedules; progress goes to stderr."""
+    code, out, err = say("simulate --seeds 0:2 --seconds 0.1 --jobs 1")
+    assert code == 0, out
+    assert re.search(r"^2 seeds: \d+ virtual seconds in [\d.]+ s, \d+ a second$", out, re.MULTILINE)
+    for what in ("elections", "leaders", "commits", "crashes", "partitions", "messages sent", "lost", "duplicated"):
+        assert re.search(rf"\d+ {what}", out), what
+    assert "schedules: " in out and "0 seeds failed" in out
+    assert "2 of 2 seeds, 0 s left; 0 failed" in err
+
+
+def test_machines_share_the_seeds_of_a_sweep(monkeypatch: pytest.MonkeyPatch, say: Say) -> None:
+    swept: list[int] = []
+
+    def sweep(plans: Sequence[Plan], jobs: int) -> Summary:
+        swept.extend(plan.seed for plan in plans)
+        return Summary()
+
+    monkeypatch.setattr("raft_threads.learn.simulation.command.sweep", sweep)
+    for machine in (1, 2, 3):
+        assert say(f"simulate --seeds 10:20 --shard {machine}/3")[0] == 0
+    assert swept == [10, 13, 16, 19, 11, 14, 17, 12, 15, 18]
+
+
+def test_a_seed_that_fails_is_named_with_its_property_and_how_to_replay_it(say: Say) -> None:
+    arguments = ("--profile", "hostile", "--seconds", "2", "--servers", "5")
+    with RULES["F2.RequestVote.2.1"].left_out():
+        code, out, _ = say("simulate", "--seeds", "0:3", *arguments)
+        assert code == 1
+        failed = re.search(r"^seed (\d) failed: One Vote per Term$", out, re.MULTILINE)
+        assert failed, out
+        replay = f"python -m raft_threads simulate --seed {failed[1]} --servers 5 --seconds 2 --profile hostile"
+        assert replay in out
+        code, out, _ = say(*replay.split()[3:])
+    assert code == 1
+    assert "failed: One Vote per Term" in out
+
+
+def test_a_run_names_only_the_faults_that_it_has() -> None:
+    """Those with an interval of 0 never happen."""
+    assert "; a crash every 0.5 s; a partition every 1 s; " in HOSTILE_PROFILE.describe()
+    calm = replace(HOSTILE_PROFILE, between_crashes=0.0, options=Options(snapshot_threshold=None)).describe()
+    assert "; a partition every 1 s; " in calm and not re.search("crash|every 0 s|None", calm)
+
+
+# In the second one, an operator waits for a server until the time is up, and then acts again.
+@pytest.mark.parametrize("run", ["--seed 7 --seconds 0.1 --servers 3", "--seed 15 --seconds 3 --servers 1"])
+def test_a_run_is_the_same_to_the_byte_in_every_process(tmp_path: Path, run: str) -> None:
+    """Whatever hashes text gets, whatever ran before, and in development mode."""
+    here, there = tmp_path / "here.jsonl", tmp_path / "there.jsonl"
+    one_run = ["simulate", "--profile", "hostile", *run.split(), "--trace"]
+    assert main([*one_run, str(here)]) == 0
+    command = [sys.executable, "-X", "dev", *command_line(*one_run, str(there))[1:]]
+    subprocess.run(command, env={**environment(), "PYTHONHASHSEED": "1"}, check=True, capture_output=True, cwd=ROOT)
+    assert here.read_bytes() == there.read_bytes()
+
+
+def test_a_run_can_be_written_down_and_drawn(tmp_path: Path, say: Say) -> None:
+    code, out, _ = say("simulate --seed 3 --seconds 0.1 --trace run.jsonl --diagram run.svg")
+    assert code == 0
+    header, records = read_trace("run.jsonl")
+    assert header.servers[:3] == ("n1", "n2", "n3")
+    assert header.metadata == {"seed": 3, "profile": "mixed", "seconds": 0.1}
+    assert records
+    assert (tmp_path / "run.svg").read_text().startswith("<")
+    assert "trace: run.jsonl" in out and "diagram: run.svg" in out and "fingerprint" in out
+
+
+def test_a_file_that_cannot_be_written_is_one_clear_line(say: Say) -> None:
+    code, _, err = say("simulate --seed 3 --seconds 0.1 --trace missing/run.jsonl")
+    assert code == 1
+    assert err.startswith("raft-threads simulate: ") and err.count("\n") == 1

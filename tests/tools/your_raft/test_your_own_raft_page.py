@@ -1,0 +1,162 @@
+"""docs/your-own-raft.md: its answer is what one gets; each language prints what `check-trace` reads."""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+from pages import ROOT, Page
+
+from raft_threads import __main__ as command_line
+from raft_threads.learn.your_raft.read_printed_lines import Reader
+from raft_threads.learn.your_raft.verdicts import verdicts
+
+PAGE = Page(ROOT / "docs" / "your-own-raft.md")
+PRINTED = Path(__file__).parent / "printed"
+
+
+def test_the_answer_on_the_page_is_what_one_gets(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], tmp_path: Path
+) -> None:
+    (box,) = (box for _, box in PAGE.boxes if box.startswith("$ python3 run_demo.py check-trace"))
+    command, shown = box.split("\n", 1)
+    monkeypatch.chdir(PRINTED / "acknowledged-by-another")
+    arguments = [word.replace("run.trace", str(tmp_path / "run.trace")) for word in command.split()[3:]]
+    assert command_line.main(arguments) == 1
+    assert capsys.readouterr().out.startswith(shown.rstrip())
+
+
+# For each language: how to run a program, and a class around the function. It prints a state, leads, and prints again.
+PROGRAMS = {
+    "python": (
+        "all.py",
+        ["python3 all.py"],
+        """import json, sys, time
+from types import SimpleNamespace
+class Raft:
+    id, current_term, role, voted_for, commit_index, log = 1, 3, "follower", None, 0, [SimpleNamespace(term=1)]
+SHOW
+raft = Raft()
+raft.show()
+raft.role, raft.voted_for = "leader", 1
+raft.show()
+""",
+    ),
+    "javascript": (
+        "all.js",
+        ["node all.js"],
+        """class Raft {
+  id = 1; currentTerm = 3; role = "follower"; votedFor = null; commitIndex = 0; log = [{ term: 1 }];
+SHOW
+}
+const raft = new Raft();
+raft.show();
+raft.role = "leader"; raft.votedFor = 1;
+raft.show();
+""",
+    ),
+    "java": (
+        "All.java",
+        ["java All.java"],
+        """import java.util.*;
+public class All {
+    enum Role { FOLLOWER, LEADER }
+    record Entry(int term) {}
+    int id = 1, currentTerm = 3, votedFor = -1, commitIndex = 0;
+    Role role = Role.FOLLOWER;
+    List<Entry> log = List.of(new Entry(1));
+SHOW
+    public static void main(String[] arguments) {
+        All raft = new All();
+        raft.show();
+        raft.role = Role.LEADER; raft.votedFor = 1;
+        raft.show();
+    }
+}
+""",
+    ),
+    "rust": (
+        "all.rs",
+        ["rustc -A warnings all.rs", "./all"],
+        """#[derive(Debug)] enum Role { Follower, Leader }
+struct Entry { term: u64 }
+struct Raft { id: u64, current_term: u64, role: Role, voted_for: Option<u64>, commit_index: u64, log: Vec<Entry> }
+impl Raft {
+SHOW
+}
+fn main() {
+    let log = vec![Entry { term: 1 }];
+    let mut raft = Raft { id: 1, current_term: 3, role: Role::Follower, voted_for: None, commit_index: 0, log };
+    raft.show();
+    raft.role = Role::Leader; raft.voted_for = Some(1);
+    raft.show();
+}
+""",
+    ),
+    "cpp": (
+        "all.cc",
+        ["g++ -std=c++17 -o all all.cc", "./all"],
+        """#include <iostream>
+#include <sstream>
+#include <string>
+#include <vector>
+struct Entry { int term; };
+struct Raft {
+    int id = 1, currentTerm = 3, votedFor = -1, commitIndex = 0;
+    std::string role = "follower";
+    std::vector<Entry> log = {{1}};
+SHOW
+};
+int main() {
+    Raft raft;
+    raft.show();
+    raft.role = "leader"; raft.votedFor = 1;
+    raft.show();
+}
+""",
+    ),
+    "go": (
+        "all.go",
+        ["go run all.go"],
+        """package main
+import ("encoding/json"; "fmt"; "os"; "time")
+type Entry struct { Term int; Command any }
+type Raft struct { me, currentTerm int; role string; votedFor, commitIndex int; log []Entry; matchIndex []int }
+SHOW
+func main() {
+	raft := &Raft{1, 3, "follower", -1, 0, []Entry{{1, "x"}}, []int{0, 0, 0}}
+	raft.show()
+	raft.role, raft.votedFor = "leader", 1
+	raft.show()
+}
+""",
+    ),
+}
+COMPILED = ("java", "rust", "cpp", "go")
+
+
+@pytest.mark.parametrize(
+    "language",
+    [
+        pytest.param(name, marks=[pytest.mark.soak, pytest.mark.timeout(600)] if name in COMPILED else [])
+        for name in PROGRAMS
+    ],
+)
+def test_the_function_for_each_language_prints_what_is_read(language: str, tmp_path: Path) -> None:
+    file, commands, program = PROGRAMS[language]
+    if shutil.which(commands[0].split()[0]) is None:
+        pytest.skip(f"{language} is not installed")
+    (show,) = (box for name, box in PAGE.boxes if name == language)
+    if language == "python":
+        show = "".join(f"    {line}" for line in show.splitlines(keepends=True))
+    (tmp_path / file).write_text(program.replace("SHOW\n", show), encoding="utf-8")
+    for command in commands:
+        done = subprocess.run(command.split(), cwd=tmp_path, capture_output=True, text=True)
+        assert done.returncode == 0, done.stderr
+    (tmp_path / "all.jsonl").write_text(done.stderr)
+    (verdict,) = verdicts(Reader([str(tmp_path / "all.jsonl")]), keep=True)
+    first, last = verdict.kept
+    assert str(first) == "S1: follower in term 3, voted for no server, log up to entry 1 of term 1, commit_index 0"
+    assert str(last) == "S1: leader in term 3, voted for S1, log up to entry 1 of term 1, commit_index 0"
