@@ -10,7 +10,7 @@ from functools import cache
 from typing import Any
 
 import pytest
-from chromium import CHROMIUM, IS_INSTALLED, Browser
+from chromium import Browser
 
 from raft_threads.learn.figures import FIGURES
 from raft_threads.learn.lab.engine import Engine
@@ -18,9 +18,6 @@ from raft_threads.learn.lab.run import Run
 from raft_threads.learn.lab.settings import Settings
 from raft_threads.learn.lab.web import PageServer, serving
 
-pytestmark = pytest.mark.skipif(
-    CHROMIUM is None and not IS_INSTALLED, reason="no Chromium or Chrome on PATH: apt-get install chromium"
-)
 
 # For each scene: words of its caption, and after the bar what the picture must show for them. "solid 2/3 @ S1 S2" means
 # that just these servers have a solid box with index 2 and term 3.

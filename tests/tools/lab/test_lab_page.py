@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from chromium import CHROMIUM, IS_INSTALLED, Browser
+from chromium import Browser
 from processes import ROOT
 
 from raft_threads.learn.lab import site_address
@@ -20,12 +20,7 @@ from raft_threads.learn.lab.command import main
 from raft_threads.learn.lab.run import Run
 from raft_threads.learn.lab.settings import Settings
 
-pytestmark = [
-    pytest.mark.skipif(
-        CHROMIUM is None and not IS_INSTALLED, reason="no Chromium or Chrome on PATH: apt-get install chromium"
-    ),
-    pytest.mark.timeout(180),
-]
+pytestmark = pytest.mark.timeout(180)
 
 LEADER = "[data-role=leader]"
 # The terms in each log.

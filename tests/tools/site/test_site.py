@@ -17,7 +17,7 @@ from pathlib import Path
 from urllib.parse import unquote
 
 import pytest
-from chromium import CHROMIUM, IS_INSTALLED, Browser
+from chromium import Browser
 from commands_in_process import Say
 from pages import ROOT
 from web_site import HAS_PYODIDE, served
@@ -30,9 +30,6 @@ from raft_threads.learn.site.packages import project_files
 
 # The first test waits for the site to be written.
 pytestmark = pytest.mark.timeout(180)
-needs_a_browser = pytest.mark.skipif(
-    CHROMIUM is None and not IS_INSTALLED, reason="no Chromium or Chrome on PATH: apt-get install chromium"
-)
 WITHOUT_JSPI = "delete WebAssembly.Suspending"
 
 
@@ -175,7 +172,6 @@ def page(site: Path, browser: Browser) -> Iterator[Browser]:
     browser.call("Page.removeScriptToEvaluateOnNewDocument", **script)
 
 
-@needs_a_browser
 @pytest.mark.parametrize(
     ("button", "follows"),
     [
@@ -196,7 +192,6 @@ def test_the_first_click_works_at_once_in_every_browser(page: Browser, button: s
     assert least_gap(page) > 20
 
 
-@needs_a_browser
 def test_a_question_comes_before_its_answer(page: Browser) -> None:
     """The figure stands still until the reader has chosen. Then S5 replaces the entry that a majority stores."""
     page.resize(1024 - 15, 768)  # a projector, and a scroll bar
@@ -211,7 +206,6 @@ def test_a_question_comes_before_its_answer(page: Browser) -> None:
     assert least_gap(page) > 20
 
 
-@needs_a_browser
 def test_a_figure_plays_in_a_sandbox(page: Browser, site: Path) -> None:
     """As in a blog's frame: the page has no origin, so it can load no modules and start no worker."""
     with served(site, policy="sandbox allow-scripts") as blog:
@@ -221,7 +215,6 @@ def test_a_figure_plays_in_a_sandbox(page: Browser, site: Path) -> None:
         page.until("document.querySelector('.say').textContent.startsWith('(b) S1 has crashed')")
 
 
-@needs_a_browser
 def test_on_a_phone_all_links_of_the_header_and_the_legend_of_the_logs_are_in_sight(page: Browser) -> None:
     page.resize(390, 800)
     page.open(f"{page.home}index.html")
@@ -230,7 +223,6 @@ def test_on_a_phone_all_links_of_the_header_and_the_legend_of_the_logs_are_in_si
     assert page.ask(f"{boxes}.every(({{ left, right }}) => left >= 0 && right <= 390)")
 
 
-@needs_a_browser
 @pytest.mark.parametrize(("key", "last"), [("PageDown", "S5 can only be elected"), ("PageUp", "S1, the leader of")])
 def test_past_the_last_scene_or_the_first_the_keys_go_on_to_the_slides(page: Browser, key: str, last: str) -> None:
     """A click into the frame has taken them. A presenter's remote has no other keys."""
@@ -249,7 +241,6 @@ def test_past_the_last_scene_or_the_first_the_keys_go_on_to_the_slides(page: Bro
     assert page.ask("heard") == [key] and page.ask(said).startswith(last)
 
 
-@needs_a_browser
 def test_a_page_says_why_python_does_not_start(site: Path, browser: Browser) -> None:
     """Some Windows machines send scripts as text/plain. Then a browser starts no worker, and none of the lab."""
     browser.reset()
@@ -265,7 +256,6 @@ def test_a_page_says_why_python_does_not_start(site: Path, browser: Browser) -> 
         assert "text/javascript" in browser.ask("document.body.innerText")
 
 
-@needs_a_browser
 @pytest.mark.skipif(not HAS_PYODIDE, reason="no Pyodide: npm install pyodide, and set PYODIDE")
 def test_a_page_names_the_part_of_python_that_does_not_arrive(site: Path, browser: Browser) -> None:
     """Pyodide itself would wait for it forever."""
@@ -275,7 +265,6 @@ def test_a_page_names_the_part_of_python_that_does_not_arrive(site: Path, browse
         browser.until("document.querySelector('.status').innerText.includes('can’t load pyodide.asm.wasm')")
 
 
-@needs_a_browser
 def test_a_page_gives_up_a_download_that_stalls(site: Path, browser: Browser) -> None:
     """Here the worker never says anything, and the page's seconds are short."""
     browser.reset()

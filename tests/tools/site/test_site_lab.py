@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from chromium import CHROMIUM, IS_INSTALLED, Browser
+from chromium import IS_INSTALLED, Browser
 from web_site import HAS_PYODIDE, served
 
 from raft_threads.learn.lab import site_address
@@ -16,9 +16,6 @@ from raft_threads.learn.lab.engine import Engine
 from raft_threads.learn.site.puzzles import BEGINS, END, MOVES, RULE, SETTINGS, SOLUTION, TURN, as_drawn, play
 
 pytestmark = pytest.mark.timeout(300)
-needs_a_browser = pytest.mark.skipif(
-    CHROMIUM is None and not IS_INSTALLED, reason="no Chromium or Chrome on PATH: apt-get install chromium"
-)
 WITH_THE_RULE = "034 with the rule"
 
 
@@ -76,7 +73,6 @@ def recorded_page(page: Browser) -> Iterator[Browser]:
     page.call("Page.removeScriptToEvaluateOnNewDocument", **script)
 
 
-@needs_a_browser
 def test_a_reader_makes_two_leaders_and_puts_the_rule_back(recorded_page: Browser) -> None:
     page = recorded_page
     page.open(f"{page.home}embed.html#puzzle")
@@ -89,7 +85,6 @@ def test_a_reader_makes_two_leaders_and_puts_the_rule_back(recorded_page: Browse
     page.until("document.querySelector('.question').textContent.includes('n3 denies n2 its vote')")
 
 
-@needs_a_browser
 def test_a_copied_link_opens_the_lab_at_the_same_moment(recorded_page: Browser) -> None:
     """A figure is recorded, so it needs no Python."""
     page = recorded_page
@@ -104,7 +99,6 @@ def test_a_copied_link_opens_the_lab_at_the_same_moment(recorded_page: Browser) 
     page.until(f"document.body.dataset.time == {time} && document.querySelector('h1').textContent.startsWith('(b)')")
 
 
-@needs_a_browser
 @pytest.mark.skipif(not HAS_PYODIDE and not IS_INSTALLED, reason="no Pyodide: npm install pyodide, and set PYODIDE")
 def test_the_lab_runs_a_cluster_in_the_browser(page: Browser) -> None:
     """Its leader crashes, and another one is elected."""

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from chromium import CHROMIUM, IS_INSTALLED, Browser
+from chromium import IS_INSTALLED, Browser
 from web_site import HAS_PYODIDE, served
 
 from raft_threads import election
@@ -185,17 +185,8 @@ def write(page: Browser, text: str) -> None:
     )
 
 
-needs_python = [
-    pytest.mark.skipif(
-        CHROMIUM is None and not IS_INSTALLED, reason="no Chromium or Chrome on PATH: apt-get install chromium"
-    ),
-    pytest.mark.skipif(not HAS_PYODIDE and not IS_INSTALLED, reason="no Pyodide: npm install pyodide, and set PYODIDE"),
-]
-
-
+@pytest.mark.skipif(not HAS_PYODIDE and not IS_INSTALLED, reason="no Pyodide: npm install pyodide, and set PYODIDE")
 class TestInABrowser:
-    pytestmark = needs_python
-
     def test_a_cluster_answers_to_a_changed_rule(self, page: Browser) -> None:
         """The verdict comes after the run."""
         for text, says in WRITTEN.items():
