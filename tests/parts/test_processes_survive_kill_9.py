@@ -68,7 +68,6 @@ class Counting:
     "kills, increments",
     [(1, 20), pytest.param(50, 200, marks=[pytest.mark.soak, pytest.mark.timeout(1200)])],
 )
-@pytest.mark.usefixtures("forked_pythons")
 def test_each_increment_counts_once_through_kill_9_of_leaders_and_of_all(kills: int, increments: int) -> None:
     """§5.5, §8, while the logs are compacted again and again (§7)."""
     with ProcessCluster(SERVERS, "--snapshot-threshold", "2K") as cluster, cluster.client() as client:
@@ -91,7 +90,6 @@ def test_each_increment_counts_once_through_kill_9_of_leaders_and_of_all(kills: 
                 assert sum(path.stat().st_size for path in (cluster.directory / server).iterdir()) < 15_000
 
 
-@pytest.mark.usefixtures("forked_pythons")
 def test_a_torn_record_is_cut_off_and_a_damaged_one_keeps_the_server_from_starting() -> None:
     """docs/storage-format.md. The others have what was cut off (§5.3)."""
     with ProcessCluster(SERVERS) as cluster, cluster.client() as client:

@@ -98,13 +98,11 @@ def test_the_junit_file_and_the_last_failures_are_complete(mixed: SimpleNamespac
 
 
 @pytest.mark.parametrize(("statement", "code"), [("assert False", 1), ("pytest.exit('enough', 7)", 7)])
-@pytest.mark.usefixtures("forked_pythons")
 def test_the_first_failure_or_an_exit_ends_the_other_processes(tmp_path: Path, statement: str, code: int) -> None:
     write(tmp_path, test_a=ENDLESS, test_b=f"def test_ends(): open('meeting').read(); {statement}")
     assert run(tmp_path, "-x").returncode == code and (tmp_path / "stopped").exists()
 
 
-@pytest.mark.usefixtures("forked_pythons")
 def test_ctrl_c_ends_all_processes_quietly_after_their_fixtures(tmp_path: Path) -> None:
     write(tmp_path, test_a=ENDLESS, test_b="def test_meets(): open('meeting').read(); open('met', 'w').close()")
     pipes: dict[str, Any] = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
@@ -117,7 +115,6 @@ def test_ctrl_c_ends_all_processes_quietly_after_their_fixtures(tmp_path: Path) 
     assert (process.returncode, err) == (2, "") and "Traceback" not in out and (tmp_path / "stopped").exists()
 
 
-@pytest.mark.usefixtures("forked_pythons")
 def test_a_breakpoint_in_a_test_opens_pdb_and_all_tests_run(tmp_path: Path) -> None:
     stops = "def test_first(): pass\ndef test_stops():\n    term = 7\n    breakpoint()\n    pass\ndef test_last(): pass"
     write(tmp_path, test_a=stops, test_b="def test_other(): pass", test_c="def test_other(): pass")

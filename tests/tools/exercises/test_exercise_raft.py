@@ -280,7 +280,6 @@ def test_a_breakpoint_stops_the_cluster_and_shows_me_in_one_line(tmp_path: Path)
     assert ended.returncode != 0 and "Traceback" not in ended.stderr  # since 3.14, pdb ends the process itself
 
 
-@pytest.mark.usefixtures("forked_pythons")
 def test_the_exercises_for_whole_modules_use_the_same_search(
     tmp_path: Path,
 ) -> None:

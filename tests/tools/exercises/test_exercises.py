@@ -161,7 +161,6 @@ def test_a_scratch_copy_is_made_and_the_learner_is_told_how_to_go_on(say: Say, t
 
 
 @pytest.mark.usefixtures("say")
-@pytest.mark.usefixtures("forked_pythons")
 def test_right_and_wrong_are_told_apart_whatever_else_is_in_the_copy(monkeypatch: pytest.MonkeyPatch) -> None:
     """Tests, and all but the functions to be written, are the project's: a conftest.py in the copy changes nothing."""
     path = copy_for(RULE)
@@ -181,7 +180,6 @@ def test_right_and_wrong_are_told_apart_whatever_else_is_in_the_copy(monkeypatch
 
 
 @pytest.mark.usefixtures("say")
-@pytest.mark.usefixtures("forked_pythons")
 def test_the_papers_own_way_to_decrement_next_index_is_right(monkeypatch: pytest.MonkeyPatch) -> None:
     """§5.3. It is only slower: one entry at a time."""
     path = copy_for("F2.Leaders.3.2")
@@ -201,7 +199,6 @@ def test_an_exercise_on_figure_2_has_no_tests_of_later_sections(name: str) -> No
 
 @pytest.mark.usefixtures("say")
 @pytest.mark.parametrize(("name", "is_right"), [("F2.Followers.2", True), ("F13.Followers.1", False)])
-@pytest.mark.usefixtures("forked_pythons")
 def test_a_function_of_two_rules_is_judged_by_the_rule_of_the_exercise(
     name: str, is_right: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -245,7 +242,6 @@ def copy_of_then(name: str, module: str, text: str) -> None:
 
 
 @pytest.mark.parametrize("name", OF_AN_EARLIER_RELEASE)
-@pytest.mark.usefixtures("forked_pythons")
 def test_what_was_written_in_a_copy_of_then_is_still_right(
     name: str, say: Say, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -34,7 +34,6 @@ def test_without_the_rule_its_property_is_lost_and_with_it_the_same_run_ends_wel
 
 
 @pytest.mark.timeout(600)
-@pytest.mark.usefixtures("forked_pythons")
 def test_without_a_rule_one_of_its_tests_fails(tmp_path: Path, record_property: Callable[[str, object], None]) -> None:
     """For all rules; and the score. The first test of each calls the function at which `rule` sets a breakpoint."""
     output = tmp_path / "red.json"

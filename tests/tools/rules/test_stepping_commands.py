@@ -22,7 +22,6 @@ def place_in(text):
     return function, int(line)
 
 
-@pytest.mark.usefixtures("forked_pythons")
 def test_step_stops_in_the_first_line_of_a_rule_and_back_leads_to_the_first_stop_in_the_test():
     """`back` to a stop in a rule is on docs/debugging.md, and so tried there."""
     first = place_of("raft_threads.election.has_not_voted_for_another").breakpoint
@@ -32,7 +31,6 @@ def test_step_stops_in_the_first_line_of_a_rule_and_back_leads_to_the_first_stop
         assert "this is the first stop" in terminal.ask("back")
 
 
-@pytest.mark.usefixtures("forked_pythons")
 def test_when_goes_on_to_a_moment_of_one_server_and_back_repeats_the_run():
     """The same seed again: the moment is the same, to the microsecond."""
     with Terminal([sys.executable, "-m", "pdb", "run_demo.py", "figure-8"]) as terminal:

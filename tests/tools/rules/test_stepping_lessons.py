@@ -17,7 +17,6 @@ left_out.__enter__()
 """
 
 
-@pytest.mark.usefixtures("forked_pythons")
 def test_a_failed_test_teaches_its_rule(tmp_path):
     """Here the rule of §5.4.2 is left out."""
     (tmp_path / "broken.py").write_text(BROKEN)

@@ -148,7 +148,6 @@ def test_what_would_have_to_wait_is_refused_at_every_prompt(frozen: dict[str, Te
 
 
 @pytest.mark.parametrize("command", ["n", "s"])
-@pytest.mark.usefixtures("forked_pythons")
 def test_a_step_over_a_line_that_waits_comes_back_to_this_thread(command: str) -> None:
     """Other threads run, time passes, and the prompt says so. At the end of a function, `next` leads to its caller:
     until Python 3.13, pdb by itself goes on to some other function if no breakpoint was there.
@@ -185,7 +184,6 @@ def test_a_step_over_a_line_that_waits_comes_back_to_this_thread(command: str) -
         leave(terminal, "python -m pdb")
 
 
-@pytest.mark.usefixtures("forked_pythons")
 def test_steps_in_main_go_from_line_to_line_of_the_script() -> None:
     """`step` into a word of scenarios, `next` over one: all servers run during it."""
     with at_a_prompt(SCRIPT, "breakpoint", "main") as terminal:
@@ -196,7 +194,6 @@ def test_steps_in_main_go_from_line_to_line_of_the_script() -> None:
         leave(terminal, "breakpoint()")
 
 
-@pytest.mark.usefixtures("forked_pythons")
 def test_what_is_changed_at_a_prompt_is_no_step_and_lets_nobody_else_run() -> None:
     """What it does to the servers, they do when they go on."""
     with at_a_prompt(SCRIPT, "breakpoint") as terminal:
@@ -221,7 +218,6 @@ def test_what_is_changed_at_a_prompt_is_no_step_and_lets_nobody_else_run() -> No
         assert ("BdbQuit" in terminal.text) is (sys.version_info < (3, 14))
 
 
-@pytest.mark.usefixtures("forked_pythons")
 def test_a_breakpoint_that_is_set_in_one_thread_holds_in_all() -> None:
     """Also in loops that run already: pdb knows of the thread it was called in only."""
     receipt = f"raft_threads/server/handlers.py:{line_of('server/handlers.py', 'return election.handle_request')}"
@@ -240,7 +236,6 @@ def test_a_breakpoint_that_is_set_in_one_thread_holds_in_all() -> None:
         leave(terminal, "breakpoint()")
 
 
-@pytest.mark.usefixtures("forked_pythons")
 def test_a_simulation_may_run_in_another_thread_than_the_one_that_pdb_has_begun_in(tmp_path: Path) -> None:
     """A breakpoint holds in its servers, and later in the first thread again."""
     path = tmp_path / "in_another_thread.py"

@@ -14,7 +14,6 @@ from pathlib import Path
 
 import pytest
 from commands_in_process import Say
-from forked import forked_pythons
 from planted_rafts import MISTAKES, MORE_MISTAKES, SOUND, check_raft, check_variant, rule_named
 from processes import command_line, environment, heed_ctrl_c
 from raw_sockets import PATIENCE
@@ -33,7 +32,7 @@ pytestmark = pytest.mark.timeout(200)
 def runs_side_by_side(tmp_path_factory: pytest.TempPathFactory) -> Runs:
     """They mostly wait. A mistake ends its run within seconds; the long --time is for bad luck on a busy machine."""
     folders = {name: tmp_path_factory.mktemp("run") for name in (*MISTAKES, "sound", "ours")}
-    with forked_pythons(), ThreadPoolExecutor(len(folders)) as pool:
+    with ThreadPoolExecutor(len(folders)) as pool:
         runs = {name: pool.submit(check_variant, MISTAKES[name], folders[name], "--time=120") for name in MISTAKES}
         runs["sound"] = pool.submit(check_variant, SOUND["as it is"], folders["sound"], "--time=5", "-o", "my run")
         runs["ours"] = pool.submit(check_raft, folders["ours"], "--time=3", *OUR_SERVER)
