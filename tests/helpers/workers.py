@@ -14,6 +14,7 @@ import warnings
 from collections import deque
 from contextlib import suppress
 from multiprocessing.connection import Connection, Pipe, wait
+from operator import attrgetter
 from typing import Any, NoReturn
 
 import pytest
@@ -25,6 +26,17 @@ TIME_TO_CLEAN_UP = 10.0
 
 class BreakpointReached(Exception):
     """A test has called `breakpoint()`. Only pytest's own process has the terminal for that."""
+
+
+def can_work_with(session: pytest.Session) -> bool:
+    """Return whether pytest has the private names that workers use. A plugin may be off, or a release may drop one."""
+    capture = session.config.pluginmanager.getplugin("capturemanager")
+    try:
+        attrgetter("config._tmp_path_factory.getbasetemp", "_setupstate.teardown_exact")(session)
+        attrgetter("stop_global_capturing", "start_global_capturing", "suspend_global_capture")(capture)
+    except AttributeError:
+        return False
+    return True
 
 
 def run_in_workers(session: pytest.Session, files: list[Tests], processes: int) -> Tests:

@@ -8,7 +8,7 @@ import signal
 import subprocess
 import sys
 from pathlib import Path
-from types import SimpleNamespace
+from types import ModuleType, SimpleNamespace
 from typing import Any
 from xml.etree import ElementTree
 
@@ -123,6 +123,23 @@ def test_a_breakpoint_in_a_test_opens_pdb_and_all_tests_run(tmp_path: Path) -> N
         assert terminal.ask("p term") == "7\n"
         terminal.type("c")
         assert terminal.end() == 0 and " 5 passed in " in terminal.text
+
+
+def test_without_a_private_name_of_pytest_the_tests_run_in_one_process(tmp_path: Path) -> None:
+    write(tmp_path, test_a="def test_one(): pass", test_b="def test_other(): pass")
+    done = run(tmp_path, "-p", "no:tmpdir")
+    assert done.returncode == 0 and " 2 passed in " in done.stdout, done.stdout
+
+
+@pytest.mark.parametrize("plugin", ["vscode_pytest", "teamcity.pytest_plugin"])
+def test_the_plugin_of_an_editor_gets_one_process(plugin: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    """VS Code's plugin notes a test's file when the test starts, and needs that note to report the result."""
+    monkeypatch.setattr(all_cores, "is_traced", lambda: False)
+    monkeypatch.setattr(all_cores.threading, "active_count", lambda: 1)
+    config = SimpleNamespace(getoption={"capture": "fd"}.get, pluginmanager=pytest.PytestPluginManager())
+    assert not all_cores.needs_one_process(config)
+    config.pluginmanager.register(ModuleType(plugin))
+    assert all_cores.needs_one_process(config)
 
 
 def test_two_processes_never_get_the_same_port() -> None:

@@ -18,7 +18,6 @@ from raft_threads.learn.lab.run import Run
 from raft_threads.learn.lab.settings import Settings
 from raft_threads.learn.lab.web import PageServer, serving
 
-
 # For each scene: words of its caption, and after the bar what the picture must show for them. "solid 2/3 @ S1 S2" means
 # that just these servers have a solid box with index 2 and term 3.
 CLAIMS = {

@@ -3,7 +3,6 @@
 import subprocess
 import sys
 
-import pytest
 from lessons import suspects
 from processes import ROOT
 
