@@ -122,7 +122,7 @@ def pytest_understands(arguments: list[str]) -> bool:
     with in_silence():
         parsed = parser.parse_args(arguments)
         marks = re.findall(r"^\s+(\w+)[(:]", (ROOT / "setup.cfg").read_text(encoding="utf-8"), re.MULTILINE)
-        return parsed.m in ["", *marks] and all(
+        return set(parsed.m.split()) <= {"and", "not", *marks} and all(
             (ROOT / file).exists() and chosen_tests(file, parsed.k) for file in parsed.files
         )
     return False
