@@ -7,7 +7,7 @@ sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
 if __name__ == "__main__":
     try:
-        from raft_threads.__main__ import main_of_demo
+        from raft_threads.cli.programs import main_of_demo
 
         exit_code = main_of_demo()
     except KeyboardInterrupt:  # so early that there is nothing to clean up

@@ -13,6 +13,7 @@ from functools import partial
 from typing import Any, Callable
 
 from raft_threads.cli.cluster_options import add_cluster_arguments, add_timeout
+from raft_threads.cli.commands import Parsed
 from raft_threads.server.client.client import Client, RefusedByStore
 from raft_threads.server.client.one_cluster import other_clusters
 from raft_threads.server.client.server_reports import ServerReport
@@ -43,6 +44,9 @@ def add_client_commands(commands: Any) -> None:
     show = add_command(commands, "status", status, "show the state of every server", {})
     show.add_argument("--wide", action="store_true", help="add columns for the log and the snapshot")
     show.add_argument("--json", action="store_true", help="print a list of JSON objects instead of a table")
+
+
+main = Parsed(add_client_commands)
 
 
 def add_command(

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 from typing import Any, Optional, Union
 
+from raft_threads.cli.hints import page_in_help
 from raft_threads.server.network.addresses import Address, parse_cluster
 from raft_threads.server.network.keys import ClusterKey
 
@@ -33,7 +34,7 @@ def add_cluster_arguments(parser: Any, required: bool = True, name: str = "raft"
         default=key,
         type=parse_key,
         metavar="FILE",
-        help="the cluster's key file; only programs with the same file can connect (docs/production.md)",
+        help=f"the cluster's key file; only programs with the same file can connect ({page_in_help('production.md')})",
     )
 
 

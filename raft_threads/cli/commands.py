@@ -5,9 +5,11 @@ Two names mean different things to them: `transfer` and `snapshot`.
 
 from __future__ import annotations
 
+import argparse
 import pkgutil
+import sys
 from functools import partial
-from typing import Any, Callable, NamedTuple
+from typing import Any, Callable, NamedTuple, cast
 
 from raft_threads.state_machine import OPERATIONS
 
@@ -15,34 +17,58 @@ from raft_threads.state_machine import OPERATIONS
 class Command(NamedTuple):
     """A command: its line in a list, and the function behind it, by name, since only that of one command is loaded.
 
-    The function gets the arguments after the command's name. If it stands for several commands, it gets the one that
-    is meant first. A function `add_...` adds the command's parser instead.
+    The function gets the arguments after the command's name, and returns the exit code. If it can stand for
+    several commands, it gets the one that is meant first.
     """
 
     shows: str
     function: str
     one_of_several: str = ""
 
-    @property
-    def adds_parser(self) -> bool:
-        """Whether the function adds a parser, which says what runs the command."""
-        return self.function.rpartition(".")[2].startswith("add_")
+    def resolve(self) -> Callable[..., int]:
+        """Load the function, and return it."""
+        return cast("Callable[..., int]", pkgutil.resolve_name(f"raft_threads.{self.function}"))
 
-    def load(self) -> Callable[..., Any]:
+    def load(self) -> Callable[..., int]:
         """Load what runs the command, and return it."""
-        function: Callable[..., Any] = pkgutil.resolve_name(f"raft_threads.{self.function}")
-        return partial(function, self.one_of_several) if self.one_of_several else function
+        return partial(self.resolve(), self.one_of_several) if self.one_of_several else self.resolve()
+
+
+class Parsed(NamedTuple):
+    """The function of the commands whose parsers `add` adds. Each parser has the defaults `complete` and `run`."""
+
+    add: Callable[[Any], None]
+
+    def __call__(self, name: str, argv: list[str]) -> int:
+        """Parse the arguments, check what a parser can't, and run the command."""
+        program = "run_demo.py" if sys.argv[0].endswith("run_demo.py") else "raft-threads"
+        arguments = parser_with(program, self.add).parse_args([name, *argv])
+        arguments.complete(arguments.parser, arguments)
+        return int(arguments.run(arguments))
+
+
+def parser_with(program: str, *adders: Callable[[Any], None]) -> argparse.ArgumentParser:
+    """Return a parser with the commands that `adders` add."""
+    parser = argparse.ArgumentParser(prog=program)
+    commands = parser.add_subparsers(dest="command", required=True, metavar="COMMAND")
+    for add in adders:
+        add(commands)
+    return parser
+
+
+def named(name: str, shows: str, function: str) -> dict[str, Command]:
+    """Return a command whose function gets the command's name first."""
+    return {name: Command(shows, function, name)}
 
 
 def figure(number: int, shows: str) -> dict[str, Command]:
     """Return the command that plays a figure."""
-    name = f"figure-{number}"
-    return {name: Command(shows, "learn.demo.figure_command.main", name)}
+    return named(f"figure-{number}", shows, "learn.demo.figure_command.main")
 
 
 def scenario(name: str, shows: str) -> dict[str, Command]:
     """Return the command that plays a scenario of the demo."""
-    return {name: Command(shows, "learn.demo.cli.play", name)}
+    return named(name, shows, "learn.demo.cli.play")
 
 
 # For a first visit, see the first eight of each table.
@@ -62,9 +88,10 @@ LEARNING = {
         "run your own Raft, in any language: which rule does it break?", "learn.your_raft.check_raft.command.main"
     ),
     # Later
-    "check-trace": Command(
+    **named(
+        "check-trace",
         "which rule your own Raft breaks, from the lines that it printed",
-        "learn.your_raft.check_trace_command.add_check_trace",
+        "learn.your_raft.check_trace_command.main",
     ),
     "quiz": Command("questions on the paper; the code works out the answers", "learn.quiz.command.main"),
     **figure(1, "how a command gets from the client to every state machine (§2)"),
@@ -78,8 +105,10 @@ LEARNING = {
     **figure(11, "who decides while the configuration changes (§6)"),
     **figure(12, "a log before and after a snapshot, and a restart from it (§7)"),
     **figure(13, "a snapshot sent in chunks, and what followers do with it (§7)"),
-    "figure-16": Command(
-        "how long it takes to replace a crashed leader (several minutes)", "learn.bench.figure_16.command.add_figure_16"
+    **named(
+        "figure-16",
+        "how long it takes to replace a crashed leader (several minutes)",
+        "learn.bench.figure_16.command.main",
     ),
     "site": Command("the companion as a web site, with live clusters in it", "learn.site.command.main"),
     **scenario("election", "an election in the output format of an earlier program (§5.2)"),
@@ -95,24 +124,22 @@ LEARNING = {
     **scenario("transfer", "the leader hands over, faster than a crash would (Diss. §3.10)"),
     **scenario("processes", "servers as processes, killed with kill -9 (§5.5)"),
     **scenario("shell", "a prompt on a live cluster: cut, crash, restart, look (§5)"),
-    "simulate": Command("run servers in virtual time, with random faults", "learn.simulation.command.add_simulate"),
-    "diagram": Command("draw the space-time diagram of a trace", "learn.diagrams.command.add_diagram"),
-    "check-history": Command(
-        "check whether clients' answers are linearizable", "learn.checks.command.add_check_history"
-    ),
-    "bench": Command("measure how fast real servers are on this machine", "learn.bench.command.add_bench"),
+    **named("simulate", "run servers in virtual time, with random faults", "learn.simulation.command.main"),
+    **named("diagram", "draw the space-time diagram of a trace", "learn.diagrams.command.main"),
+    **named("check-history", "check whether clients' answers are linearizable", "learn.checks.command.main"),
+    **named("bench", "measure how fast real servers are on this machine", "learn.bench.command.main"),
 }
-_FOR_CLIENTS = "cli.client_commands.add_client_commands"
-_FOR_OPERATORS = "cli.operator_commands.add_operator_commands"
+_FOR_CLIENTS = "cli.client_commands.main"
+_FOR_OPERATORS = "cli.operator_commands.main"
 _FIRST = ("put", "get", "delete")
 # What `raft-threads` lists: servers, their clients and their operators.
 SERVING = {
-    "serve": Command("run one server of a cluster", "cli.serve_command.add_serve"),
-    **{name: Command(OPERATIONS[name].listed, _FOR_CLIENTS) for name in _FIRST},
-    "status": Command("show the state of every server", _FOR_CLIENTS),
-    "members": Command("show the cluster's servers, or change them", _FOR_OPERATORS),
-    "transfer": Command("hand leadership over to another server", _FOR_OPERATORS),
-    "snapshot": Command("make servers compact their logs now", _FOR_OPERATORS),
+    **named("serve", "run one server of a cluster", "cli.serve_command.main"),
+    **{name: Command(OPERATIONS[name].listed, _FOR_CLIENTS, name) for name in _FIRST},
+    **named("status", "show the state of every server", _FOR_CLIENTS),
+    **named("members", "show the cluster's servers, or change them", _FOR_OPERATORS),
+    **named("transfer", "hand leadership over to another server", _FOR_OPERATORS),
+    **named("snapshot", "make servers compact their logs now", _FOR_OPERATORS),
     # Later
-    **{name: Command(OPERATIONS[name].listed, _FOR_CLIENTS) for name in OPERATIONS if name not in _FIRST},
+    **{name: Command(OPERATIONS[name].listed, _FOR_CLIENTS, name) for name in OPERATIONS if name not in _FIRST},
 }

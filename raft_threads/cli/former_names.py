@@ -6,6 +6,7 @@ To rename a module or a folder, add a line to FORMER_NAMES. Nothing is loaded un
 from __future__ import annotations
 
 import sys
+from contextlib import nullcontext  # noqa: F401 - nothing rewrites the streams any more
 from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder
 from importlib.util import find_spec
@@ -99,7 +100,7 @@ FORMER_NAMES = {
     "server.system.commands": "cli.commands",
     "server.system.docstrings": "cli.docstrings",
     "server.system.former_names": "cli.former_names",
-    "server.system.installed": "cli.installed",
+    "server.system.installed": "cli.hints",
     "server.system.output_files": "cli.output_files",
     "server.system.process_pools": "cli.process_pools",
     "server.system.progress": "cli.progress",
@@ -182,6 +183,9 @@ FORMER_NAMES = {
 FORMER_FOLDERS = ("learn.companion",)
 # What a module had, and its successor lacks: one name, or `*` for its other classes.
 FORMER_CONTENTS = {
+    "__main__.run_parsed": "cli.former_names.run_parsed",
+    "cli.hints.texts_for_this_place": "cli.former_names.nullcontext",
+    "cli.hints.write": "cli.former_names.write",
     "client.*": "server.client.client.*",
     "client.ClientError": "server.network.client_messages.NoResult",
     "client.MayHaveHappened": "server.network.client_messages.OutcomeUnknown",
@@ -191,8 +195,8 @@ FORMER_CONTENTS = {
     "client_requests.SurelyFailed": "server.network.client_messages.NotExecuted",
     "companion.commands.COMPANION": "cli.commands.LEARNING",
     "demo.cli.COMMANDS": "cli.commands.LEARNING",
-    "demo.cli.main": "__main__.main_of_demo",
-    "demo.cli.run": "__main__.main_of_demo",
+    "demo.cli.main": "cli.programs.main_of_demo",
+    "demo.cli.run": "cli.programs.main_of_demo",
     "election.MOST_TERMS_AHEAD": "server.safeguards.MOST_TERMS_AHEAD",
     "compaction.is_of": "compaction.belongs_to",
     "compaction.refuse_the_impossible": "server.handlers.refuse_the_impossible",
@@ -221,6 +225,16 @@ FORMER_CONTENTS = {
     "storage.*": "server.storage.interface.*",
     "transfer.is_to_stand": "extensions.should_start_election",
 }
+
+
+def write(write_as_it_is: Callable[[str], int], text: str) -> int:
+    """Write a text of ours with the names that commands and pages have here."""
+    return write_as_it_is(import_module("raft_threads.cli.hints").for_this_place(text))
+
+
+def run_parsed(argv: list[str], program: str) -> int:
+    """Run a command of `raft-threads`, and return its exit code."""
+    return int(import_module("raft_threads.cli.programs").run(argv))
 
 
 def names_of(former: str) -> Callable[[str], Any]:

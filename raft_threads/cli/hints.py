@@ -3,23 +3,24 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import sys
-from functools import lru_cache
 from pathlib import Path
 
 from raft_threads.server.system.platforms import NAMED_HERE, to_type
 
 PROJECT = Path(__file__).resolve().parents[2]
+NEEDS_CHECKOUT = "needs a checkout of the project's repository, because it runs the tests, which pip does not install"
 DOCS = "share/doc/raft-threads"  # setup.cfg installs the pages there
+COMMANDS = ((r"-m pdb run_demo\.py", "-m pdb -m raft_threads"), (r"(python3 )?\brun_demo\.py", "raft-threads"))
 
 
 def hint(*words: object, pdb: bool = False) -> str:
     """Return what to type to run one of our commands, like `python3 run_demo.py rule S6.4`; with `pdb`, in pdb."""
     in_pdb = ["-m", "pdb"] if pdb else []
     if is_project():
-        script = "run_demo.py" if os.path.realpath(os.curdir) == str(PROJECT) else str(PROJECT / "run_demo.py")
-        start = [NAMED_HERE.get("python3", "python3"), *in_pdb, script]
+        start = [NAMED_HERE.get("python3", "python3"), *in_pdb, from_here("run_demo.py")]
     elif not pdb and is_on_the_path(sys.argv[0], "raft-threads"):
         start = ["raft-threads"]
     else:  # only this Python has the package
@@ -35,28 +36,46 @@ def prog(command: str) -> str:
 
 def page(name: str) -> str:
     """Return where a file of the docs is, like `docs/lab.md` for `lab.md`."""
-    return f"{'docs' if is_project() else pages()}/{name}"
+    return f"{pages()}/{name}"
+
+
+def page_in_help(name: str) -> str:
+    """Return the same for the help of an option, where argparse takes a `%` in the path for a placeholder."""
+    return page(name).replace("%", "%%")
+
+
+def for_this_place(text: str) -> str:
+    """Return a fixed text of ours, like a script of the lab's page, with the names that commands and pages have here.
+
+    It names no path to a command, so it can be saved and passed on. Never call it on a text with a user's data in it.
+    """
+    if not is_project():
+        for there, here in COMMANDS:
+            text = re.sub(there, here, text)
+        text = re.sub(r"(?<![\w/\\-])docs/(?=[\w-]+\.(md|py)\b|companion/)", lambda _: page(""), text)
+    for there, here in NAMED_HERE.items():
+        text = re.sub(rf"(?<![\w./\\-]){re.escape(there)}(?!\S)", lambda _: here, text)
+    return text
 
 
 def is_on_the_path(file: str, name: str) -> bool:
-    """Return whether the shell finds a program `name`, in the folder of `file`."""
-    found = shutil.which(name)
-    return found is not None and Path(found).parent == Path(file).parent
+    """Return whether typing `name` starts `file`. The folder counts, too: a venv's Python is a link to another."""
+    found, ours = Path(shutil.which(name) or os.devnull), Path(file)
+    return found.parent == ours.parent and found.resolve() == ours.resolve()
 
 
 def is_project() -> bool:
-    """Return whether this package is in the project's directory, and not installed elsewhere."""
+    """Return whether this package is in a checkout of the project, and not installed elsewhere."""
     return (PROJECT / "run_demo.py").exists()
 
 
-@lru_cache(maxsize=None)
 def pages() -> str:
-    """Return the directory with the installed pages, or `docs` if there is none."""
-    from importlib import metadata  # slow, and rarely needed
+    """Return the directory with the pages. pip puts them below the same prefix as the package."""
+    if is_project():
+        return from_here("docs")
+    return str(next(filter(os.path.isdir, (prefix / DOCS for prefix in (PROJECT, *PROJECT.parents))), "docs"))
 
-    try:
-        files = metadata.files("raft-threads") or []
-    except metadata.PackageNotFoundError:
-        files = []
-    found = (Path(str(file.locate())).resolve().parent for file in files if str(file).endswith(f"{DOCS}/README.md"))
-    return str(next(found, "docs"))
+
+def from_here(path: str) -> str:
+    """Return a path in the checkout so that it is found from the working directory."""
+    return path if os.path.samefile(os.curdir, PROJECT) else str(PROJECT / path)

@@ -13,6 +13,7 @@ from typing import Any
 
 from raft_threads.cli.client_commands import DONE, add_command, run_with_client
 from raft_threads.cli.cluster_options import add_cluster_arguments, add_timeout, parse_name, parse_servers
+from raft_threads.cli.commands import Parsed
 from raft_threads.server.client.client import Client
 from raft_threads.server.network.addresses import refuse_unreachable, split_list
 from raft_threads.server.network.client_messages import Change, MembersReply
@@ -43,6 +44,9 @@ def add_operator_commands(commands: Any) -> None:
     compaction = add_command(commands, "snapshot", snapshot, purpose, {}, LONG)
     compaction.add_argument("id", metavar="ID", nargs="?", help="which server (default: all in --cluster)")
     compaction.set_defaults(complete=complete_snapshot_arguments, run=run_snapshot)
+
+
+main = Parsed(add_operator_commands)
 
 
 def add_members(commands: Any) -> None:

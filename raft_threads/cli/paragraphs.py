@@ -12,7 +12,9 @@ MARGIN = "   "
 def wrapped(text: str, first: str = MARGIN, indent: int = 0) -> list[str]:
     """Return a paragraph as lines. It begins after `first`, and continues below that place, plus `indent`."""
     below = " " * (len(first) + indent)
-    return textwrap.wrap(text, WIDTH, initial_indent=first, subsequent_indent=below, break_on_hyphens=False)
+    return textwrap.wrap(
+        text, WIDTH, initial_indent=first, subsequent_indent=below, break_on_hyphens=False, break_long_words=False
+    )
 
 
 def indented(text: str) -> list[str]:

@@ -7,6 +7,8 @@ import re
 from typing import Any, Optional
 
 from raft_threads.cli.cluster_options import add_cluster_arguments
+from raft_threads.cli.commands import Parsed
+from raft_threads.cli.hints import page_in_help
 from raft_threads.server.network.addresses import Address, parse_address
 from raft_threads.server.options import SERVER_OPTIONS, Options
 from raft_threads.timing import Timing
@@ -78,12 +80,15 @@ def add_serve(commands: Any) -> None:
     parser.add_argument(
         "--all-cores",
         action="store_true",
-        help="let a leader's threads use all cores: usually slower, see docs/performance.md",
+        help=f"let a leader's threads use all cores: usually slower, see {page_in_help('performance.md')}",
     )
     parser.add_argument(
         "--log-level", choices=["debug", "info", "warning", "error"], default="info", help="default: info"
     )
     parser.set_defaults(parser=parser, complete=complete_serve_arguments, run=load_and_serve)
+
+
+main = Parsed(add_serve)
 
 
 def load_and_serve(arguments: argparse.Namespace) -> int:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from typing import Any, Callable, NamedTuple, Optional
+from unittest import mock
 
 import pytest
 
@@ -28,7 +29,8 @@ def say_with(capsys: pytest.CaptureFixture[str]) -> Say:
         words = [str(word) for word in arguments] if len(arguments) > 1 else str(arguments[0]).split()
         main = raft_threads.main_of_demo if words[0] == "run_demo.py" else raft_threads.main
         try:
-            code: Any = main(words[words[0] in ("run_demo.py", "raft-threads") :])
+            with mock.patch("sys.argv", words):  # a usage line names the program that was started
+                code: Any = main(words[words[0] in ("run_demo.py", "raft-threads") :])
         except SystemExit as left:
             code = left.code
         return Said(code, *capsys.readouterr())

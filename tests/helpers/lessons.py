@@ -7,7 +7,7 @@ from traceback import walk_tb
 
 import pytest
 
-from raft_threads.cli.installed import for_this_place
+from raft_threads.cli.hints import hint
 from raft_threads.learn.diagrams.log_drawing import LEGEND
 from raft_threads.learn.quiz.random_states import draw
 from raft_threads.learn.rules import RULES
@@ -31,10 +31,10 @@ def lessons(item: pytest.Item, error: pytest.ExceptionInfo[BaseException]) -> It
         if any(other.startswith(f"{name}.") for other in names):
             continue  # the test is about a part of this rule
         commands = [
-            f"   Step through it:  python3 run_demo.py step {name}",
-            f"   Run without it:   python3 run_demo.py break {name}",
+            f"   Step through it:  {hint('step', name)}",
+            f"   Run without it:   {hint('break', name)}",
         ]
-        yield f"The paper's rule {name}", for_this_place("\n".join(statement(RULES[name])[2:] + commands))
+        yield f"The paper's rule {name}", "\n".join(statement(RULES[name])[2:] + commands)
 
 
 def servers_of(item: pytest.Item, error: pytest.ExceptionInfo[BaseException]) -> list[State]:

@@ -12,6 +12,7 @@ import sys
 import time
 from typing import Any
 
+from raft_threads.cli.commands import Parsed
 from raft_threads.learn.checks.histories import READ, BadHistory, Operation, is_failed_cas
 from raft_threads.learn.checks.history_files import read_history
 from raft_threads.learn.checks.linearizability import Verdict, check, describe, name_of
@@ -45,6 +46,9 @@ def add_check_history(commands: Any) -> None:
         help="give up after S seconds (default: 60), plus a few seconds to find conflicts",
     )
     parser.set_defaults(parser=parser, complete=lambda parser, arguments: None, run=run_check_history)
+
+
+main = Parsed(add_check_history)
 
 
 def parse_timeout(text: str) -> float:

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from contextlib import closing
 
 from raft_threads.cli.commands import LEARNING
+from raft_threads.cli.hints import for_this_place, hint, page, prog
 from raft_threads.cli.paragraphs import MARGIN, indented, wrapped
 from raft_threads.learn.demo.narration import Narration
 from raft_threads.learn.demo.stage import LETTERS_PER_SECOND, Stage
@@ -25,7 +26,7 @@ def main(name: str, argv: list[str]) -> int:
     """Play the figure `name` with the arguments `argv`; return 0, or 130 if it was interrupted."""
     figure = FIGURES[name]
     parser = argparse.ArgumentParser(
-        prog=f"run_demo.py {name}",
+        prog=prog(name),
         description=f"{figure.title}: {LEARNING[name].shows}. Played by our own servers, in virtual time.",
     )
     parser.add_argument("--step", action="store_true", help="wait for Enter after each scene")
@@ -55,11 +56,11 @@ class FigureStage(StillStage):
             figure.play(self)
         self.line()
         self.paragraph(
-            f"To stop in one of these functions: python3 -m pdb run_demo.py {name}. At its prompt, type one of the "
+            f"To stop in one of these functions: {hint(name, pdb=True)}. At its prompt, type one of the "
             "lines that begin with b, and then c. All servers and their clock stand still while you look, and "
-            "cluster.show() draws them (docs/debugging.md)."
+            f"cluster.show() draws them ({page('debugging.md')})."
         )
-        self.paragraph(f"Read: {figure.read}")
+        self.paragraph(f"Read: {for_this_place(figure.read)}")
 
     def show(self, title: str, picture: Sequence[str], look: str, stops: Sequence[Stop]) -> None:
         """Print a scene."""

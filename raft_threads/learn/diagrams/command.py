@@ -11,6 +11,8 @@ import sys
 from pathlib import Path
 from typing import Any
 
+from raft_threads.cli.commands import Parsed
+from raft_threads.cli.hints import prog
 from raft_threads.learn.diagrams.run import Run
 from raft_threads.learn.diagrams.space_time import SpaceTime, Window, draw_up
 from raft_threads.learn.diagrams.svg import draw_svg
@@ -30,13 +32,16 @@ def add_diagram(commands: Any) -> None:
     purpose = "draw the space-time diagram of a trace"
     parser = commands.add_parser("diagram", description=purpose.capitalize() + ", as SVG or as text.")
     add = parser.add_argument
-    add("trace", metavar="TRACE", type=Path, help="the trace, as run_demo.py --trace writes one")
+    add("trace", metavar="TRACE", type=Path, help=f"the trace, as {prog('story --trace')} writes one")
     add("-o", "--output", metavar="FILE", type=Path, help="where to draw it (default: TRACE with the ending .svg)")
     add("--text", action="store_true", help="write a table for the terminal instead of an SVG")
     add("--from", dest="first", type=parse_moment, metavar="S", help="begin S seconds after the trace does")
     add("--to", dest="last", type=parse_moment, metavar="S", help="end S seconds after the trace begins")
     add("--width", type=int, metavar="N", help="with --text: cut lines to N characters (default: the terminal's width)")
     parser.set_defaults(parser=parser, complete=complete_diagram_arguments, run=run_diagram_command)
+
+
+main = Parsed(add_diagram)
 
 
 def complete_diagram_arguments(parser: argparse.ArgumentParser, arguments: argparse.Namespace) -> None:

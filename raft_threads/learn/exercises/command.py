@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Optional
 
+from raft_threads.cli.hints import NEEDS_CHECKOUT, hint, prog
 from raft_threads.learn.exercises.exercise import (
     PROJECT,
     Exercise,
@@ -32,12 +33,13 @@ CHECK, SOLUTION = "check", "solution"
 def main(argv: Sequence[str]) -> int:
     """Run the command. Return 0, 1 if not all tests are green, 2 after an error, 130 after an interrupt."""
     parser = argparse.ArgumentParser(
-        prog="run_demo.py exercise",
-        usage="run_demo.py exercise --list | raft DIR | NAME DIR | check [DIR [NAME]] | run DIR ... | solution NAME",
+        prog=prog("exercise"),
+        usage="%(prog)s --list | raft DIR | NAME DIR | check [DIR [NAME]] | run DIR ... | solution NAME",
         description="Write a rule yourself, or all of §5. `raft DIR` makes DIR/raft.py, where you write §5 in an "
         "evening, and `run DIR lab` shows the servers that you wrote. `NAME DIR` copies the project to DIR, without "
         "the function of that rule. `check DIR` tests what you wrote there, and `solution NAME` shows our function.",
-        epilog="Exit codes: 0 done, or all tests green; 1 not all green yet; 2 an error.",
+        epilog=f"Every exercise but `raft` {NEEDS_CHECKOUT}. "
+        "Exit codes: 0 done, or all tests green; 1 not all green yet; 2 an error.",
     )
     parser.add_argument("--list", action="store_true", help="list the exercises")
     parser.add_argument("what", nargs="?", metavar="NAME", help="a rule, like F2.Leaders.4, or a module")
@@ -70,7 +72,7 @@ def main(argv: Sequence[str]) -> int:
     except KeyboardInterrupt:
         print()
         return INTERRUPTED
-    print(f"run_demo.py exercise: {complaint}", file=sys.stderr)
+    print(f"{prog('exercise')}: {complaint}", file=sys.stderr)
     return WRONG
 
 
@@ -81,11 +83,10 @@ def begin(name: str, directory: Path) -> None:
     directory = Path(os.path.abspath(directory))  # on Windows, /tmp/copy has no drive
     path = directory / exercise.path
     functions = functions_in(path.read_text(encoding="utf-8"))
-    program = "run_demo.py" if Path.cwd() == PROJECT else str(PROJECT / "run_demo.py")
     print(f"{directory} is a copy of the project. Write there:")
     print("\n".join(f"   {name}, {path}:{functions[name].lineno}" for name in exercise.functions))
     print(f"Read {exercise.sections} and the docstrings. Then run the tests, as often as you like:")
-    print(f"   {to_type(['python3', program, 'exercise', CHECK, str(directory)])}")
+    print(f"   {hint('exercise', CHECK, directory)}")
 
 
 def solution(exercise: Exercise) -> list[str]:

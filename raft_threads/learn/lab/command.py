@@ -9,6 +9,7 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
+from raft_threads.cli.hints import prog
 from raft_threads.cli.output_files import refuse_unwritable
 from raft_threads.learn.lab.catalogue import catalogue
 from raft_threads.learn.lab.engine import Engine
@@ -47,7 +48,7 @@ def main(argv: list[str]) -> int:
 def build_parser() -> argparse.ArgumentParser:
     """Return the parser of the lab's arguments."""
     parser = argparse.ArgumentParser(
-        prog="run_demo.py lab",
+        prog=prog("lab"),
         description="Watch a live cluster in the browser: our own servers, in virtual time. Ctrl-C ends it.",
         epilog="WHAT can be a figure, like figure-8; a scenario, like story; break F2.Leaders.4, to see what is lost "
         "without that rule; or trace FILE, a run that --trace or your own Raft has written.",
@@ -92,7 +93,7 @@ def serve(port: int, opens: bool, settings: Settings, trace: list[Moment]) -> in
     try:
         server = PageServer(port, engine, catalogue(), asdict(settings))
     except (OSError, OverflowError) as error:
-        print(f"run_demo.py lab: cannot listen on port {port}: {error}; --port 0 takes any free one", file=sys.stderr)
+        print(f"{prog('lab')}: cannot listen on port {port}: {error}; --port 0 takes any free one", file=sys.stderr)
         return 1
     with serving(server):
         print(f"{server.url}  (Ctrl-C ends it)", flush=True)

@@ -7,7 +7,7 @@ import re
 from pathlib import Path
 from typing import Any
 
-from raft_threads.cli.installed import for_this_place
+from raft_threads.cli.hints import for_this_place
 
 PAGE = Path(__file__).parent / "page"
 FILES = {path.name: path for path in sorted(PAGE.iterdir())}

@@ -7,6 +7,7 @@ import random
 import sys
 from collections.abc import Sequence
 
+from raft_threads.cli.hints import prog
 from raft_threads.learn.quiz.asking import SECTIONS, TOPICS, Ended, Quiz
 
 DONE, INTERRUPTED = 0, 130
@@ -44,7 +45,7 @@ def parse_questions(text: str) -> int:
 def build_parser() -> argparse.ArgumentParser:
     """Return the parser of the quiz's arguments."""
     parser = argparse.ArgumentParser(
-        prog="run_demo.py quiz",
+        prog=prog("quiz"),
         description="New questions each time, like those of the paper's user study (§9.1). The rules work out the "
         "answers, and the quiz explains them. Answers may come from a pipe, one per line.",
         epilog="Exit code 0 when the quiz is over, whatever the score; 130 after Ctrl-C.",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 
+from raft_threads.cli.hints import hint
 from raft_threads.learn.quiz.question import Question, one_of
 from raft_threads.learn.rules import RULES
 from raft_threads.learn.rules.play_schedule import first_loss, run
@@ -32,7 +33,7 @@ def what_is_lost(dice: random.Random, section: str = "") -> Question:
         [
             f"{outcome.lost.property} is lost: {outcome.lost.detail}.",
             f"With the rule nothing is lost: {run(rule.schedule, seed=outcome.seed).ending}",
-            f"To see both runs: python3 run_demo.py break {rule.id}",
+            f"To see both runs: {hint('break', rule.id)}",
         ],
         [rule.id],
     )

@@ -9,6 +9,7 @@ from __future__ import annotations
 import difflib
 from collections.abc import Sequence
 
+from raft_threads.cli.hints import prog
 from raft_threads.learn.rules.book import (
     figure_2_rpcs,
     figure_2_servers,
@@ -63,7 +64,7 @@ def rule_named(text: str) -> Rule:
         begin_so = [name for name in by_name if name.startswith(text.lower())]
         near = begin_so or difflib.get_close_matches(text.lower(), by_name, n=4, cutoff=0.5)
         ids = ", ".join(by_name[name].id for name in near)
-        hint = f"did you mean {ids}?" if 0 < len(near) <= MOST_NAMED else "`run_demo.py rule` lists all of them"
+        hint = f"did you mean {ids}?" if 0 < len(near) <= MOST_NAMED else f"`{prog('rule')}` lists all of them"
         raise UnknownRule(f"there is no rule {text}; {hint}")
     return rule
 

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Optional
 
 from raft_threads.cli.docstrings import docstring_of
+from raft_threads.cli.hints import hint
 from raft_threads.cli.output_files import refuse_unwritable
 from raft_threads.cli.paragraphs import MARGIN, indented, wrapped
 from raft_threads.learn.diagrams.command import write_svg
@@ -46,7 +47,7 @@ def main(argv: list[str]) -> int:
     (rule,) = rules
     if rule.schedule is None:
         print("\n".join([*announcement(rule), "", *wrapped(f"A run without it loses nothing. {rule.unseen}")]))
-        print(f"{MARGIN}Its tests fail without it: python3 run_demo.py rule {rule.id}")
+        print(f"{MARGIN}Its tests fail without it: {hint('rule', rule.id)}")
         return 0
     if arguments.diagram is not None:
         refuse_unwritable(parser, "--diagram", arguments.diagram)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 from itertools import groupby
 
+from raft_threads.cli.hints import hint, prog
 from raft_threads.cli.paragraphs import continued, indented, wrapped
 from raft_threads.learn.rules import HEADINGS, RULES, resolve
 from raft_threads.learn.rules.find_code_and_tests import place_of
@@ -15,14 +16,14 @@ INTRODUCTION = (
     "few lines."
 )
 COMMANDS = """\
-python3 run_demo.py rule F2.Leaders.4    its reason, code and tests
-python3 run_demo.py break F2.Leaders.4   what goes wrong without it"""
+{rule}    its reason, code and tests
+{without}   what goes wrong without it"""
 
 
 def main(argv: list[str]) -> int:
     """Print the figure."""
     description = "Show Figure 2, the paper's summary of Raft, with the function for each rule."
-    argparse.ArgumentParser(prog="run_demo.py figure-2", description=description).parse_args(argv)
+    argparse.ArgumentParser(prog=prog("figure-2"), description=description).parse_args(argv)
     lines = ["== Figure 2  [§5]", "", *wrapped(INTRODUCTION)]
     rules = [rule for rule in RULES.values() if HEADINGS[rule.group].startswith(FIGURE)]
     for group, members in groupby(rules, key=lambda rule: rule.group):
@@ -36,5 +37,6 @@ def main(argv: list[str]) -> int:
         f"Leave out any of these {len(rules)} rules, and something breaks. The only exception is "
         f"{' and '.join(harmless)}: without it, a leader merely sends more than it needs to."
     )
-    print("\n".join([*lines, "", *wrapped(ending), "", *indented(COMMANDS)]))
+    commands = COMMANDS.format(rule=hint("rule", "F2.Leaders.4"), without=hint("break", "F2.Leaders.4"))
+    print("\n".join([*lines, "", *wrapped(ending), "", *indented(commands)]))
     return 0

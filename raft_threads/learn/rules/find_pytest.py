@@ -4,7 +4,7 @@ import importlib.util
 import subprocess
 import sys
 
-from raft_threads.cli.hints import PROJECT
+from raft_threads.cli.hints import PROJECT, for_this_place
 from raft_threads.server.system.platforms import PYTHON_IN_VENV
 
 # Commands for every shell: PowerShell may not know `&&`.
@@ -25,4 +25,4 @@ def python_with_pytest() -> str:
         and subprocess.run([other, "-c", "import pytest, pytest_timeout"], capture_output=True).returncode == 0
     ):
         return str(other)
-    raise PytestMissing("\n   ".join([f"pytest is missing; in {PROJECT}, run:", *INSTALL]))
+    raise PytestMissing("\n   ".join([f"pytest is missing; in {PROJECT}, run:", *map(for_this_place, INSTALL)]))

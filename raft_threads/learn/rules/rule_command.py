@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 from typing import Optional
 
+from raft_threads.cli.hints import hint, page, prog
 from raft_threads.cli.paragraphs import MARGIN, indented, wrapped
 from raft_threads.learn.rules import RULES, Rule, UnknownRule, rules_about
 from raft_threads.learn.rules.find_code_and_tests import marked_tests, place_of
@@ -32,10 +33,10 @@ def one_rule(command: str, description: str, argv: list[str]) -> Optional[Rule]:
 def build_parser(name: str, description: str) -> argparse.ArgumentParser:
     """Return the parser of a command about one rule."""
     parser = argparse.ArgumentParser(
-        prog=f"run_demo.py {name}",
+        prog=prog(name),
         description=description,
-        epilog="docs/rules.md lists the ids: F2.Leaders.4 is the fourth bullet for leaders in Fig. 2, F13.6 step 6 of "
-        "Fig. 13, S6.4 the fourth rule in the text of §6. Case does not matter.",
+        epilog=f"{page('rules.md')} lists the ids: F2.Leaders.4 is the fourth bullet for leaders in Fig. 2, F13.6 "
+        "step 6 of Fig. 13, S6.4 the fourth rule in the text of §6. Case does not matter.",
     )
     parser.add_argument(
         "rule", nargs="*", metavar="RULE", help="its id, or words to look for, like: timeout (default: list all rules)"
@@ -64,12 +65,12 @@ def sheet(rule: Rule) -> list[str]:
     if tests:
         lines += [
             "To step through it in the first of its tests:",
-            f"{MARGIN}python3 run_demo.py step {rule.id}",
+            f"{MARGIN}{hint('step', rule.id)}",
             "",
             "Its tests:",
             *(f"{MARGIN}{test}" for test in tests),
         ]
     else:
-        lines.append("Its tests are not installed: they are in the project's directory `tests`.")
+        lines.append("Its tests are not installed: they are in a checkout of the project.")
     lost = f"{rule.loses} is lost." if rule.loses else "A run without it loses nothing."
-    return [*lines, "", "Without it:", *wrapped(f"{rule.does} {lost}"), f"{MARGIN}python3 run_demo.py break {rule.id}"]
+    return [*lines, "", "Without it:", *wrapped(f"{rule.does} {lost}"), f"{MARGIN}{hint('break', rule.id)}"]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import sys
 
+from raft_threads.cli.hints import NEEDS_CHECKOUT, prog
 from raft_threads.cli.paragraphs import wrapped
 from raft_threads.learn.rules.find_code_and_tests import ROOT, marked_tests, place_of
 from raft_threads.learn.rules.find_pytest import PytestMissing, python_with_pytest
@@ -15,16 +16,17 @@ from raft_threads.server.system.platforms import become
 
 def main(argv: list[str]) -> int:
     """Open pdb in the first line of a rule."""
-    rule = one_rule("step", "Open pdb in the first line of a rule of the paper, in the test that tests it.", argv)
+    purpose = "Open pdb in the first line of a rule of the paper, in the test that tests it."
+    rule = one_rule("step", f"{purpose} This {NEEDS_CHECKOUT}.", argv)
     if rule is None:
         return 0
     if rule.id not in marked_tests():
-        print("run_demo.py step needs the tests: they are in the project's directory `tests`", file=sys.stderr)
+        print(f"{prog('step')} {NEEDS_CHECKOUT}", file=sys.stderr)
         return 1
     try:
         python = python_with_pytest()
     except PytestMissing as error:
-        print(f"run_demo.py step: {error}", file=sys.stderr)
+        print(f"{prog('step')}: {error}", file=sys.stderr)
         return 1
     place, test = place_of(rule.function), marked_tests()[rule.id][0]
     print(

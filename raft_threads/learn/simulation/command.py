@@ -10,6 +10,7 @@ import time
 from pathlib import Path
 from typing import Any, Optional
 
+from raft_threads.cli.commands import Parsed
 from raft_threads.learn.diagrams.command import write_svg
 from raft_threads.learn.diagrams.run import Run
 from raft_threads.learn.simulation.chaos import PROFILES
@@ -63,6 +64,9 @@ def add_simulate(commands: Any) -> None:
         "--shard", type=parse_shard, default=slice(None), metavar="I/N", help="with --seeds: run only part I of N"
     )
     parser.set_defaults(parser=parser, complete=complete_simulate_arguments, run=simulate)
+
+
+main = Parsed(add_simulate)
 
 
 @interrupted_once()

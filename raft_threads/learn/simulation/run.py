@@ -7,6 +7,7 @@ import time
 from dataclasses import dataclass, field
 from typing import Any, Optional
 
+from raft_threads.cli.hints import hint
 from raft_threads.learn.checks.linearizability import check, describe
 from raft_threads.learn.checks.properties import InvariantViolation
 from raft_threads.learn.simulation.chaos import Chaos, profile_named
@@ -50,10 +51,8 @@ class Plan:
 
     def command(self) -> str:
         """Return the command line that replays it."""
-        return (
-            f"python -m raft_threads simulate --seed {self.seed} --servers {self.servers} "
-            f"--seconds {self.seconds:g} --profile {self.profile}"
-        )
+        options = f"--seed {self.seed} --servers {self.servers} --seconds {self.seconds:g} --profile {self.profile}"
+        return hint("simulate", *options.split())
 
 
 @dataclass

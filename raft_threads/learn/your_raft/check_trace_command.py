@@ -12,6 +12,8 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any, Optional
 
+from raft_threads.cli.commands import Parsed
+from raft_threads.cli.hints import hint
 from raft_threads.cli.output_files import refuse_unwritable
 from raft_threads.learn.checks.invariants import Invariants
 from raft_threads.learn.checks.properties import InvariantViolation
@@ -23,7 +25,6 @@ from raft_threads.learn.your_raft.verdicts import Verdict, first_wrong_run, verd
 from raft_threads.server.events.events import Event
 from raft_threads.server.events.trace import BadTrace, header_line, read_trace, record_line
 from raft_threads.server.system.garbage import freeze_survivors
-from raft_threads.server.system.platforms import to_type
 from raft_threads.server.system.streams import complaint_about
 
 SOUND, BROKEN, NOT_JUDGED = 0, 1, 2
@@ -48,6 +49,9 @@ def add_check_trace(commands: Any) -> None:
         "Exit codes: 0 nothing is wrong in this run; 1 something is; 2 wrong arguments, or nothing to judge."
     )
     parser.set_defaults(parser=parser, complete=complete, run=run_check_trace)
+
+
+main = Parsed(add_check_trace)
 
 
 def complete(parser: argparse.ArgumentParser, arguments: argparse.Namespace) -> None:
@@ -126,8 +130,8 @@ def how_to_see(verdict: Verdict, output: Optional[Path], which: str) -> list[str
         start = verdict.kept[0].when or 0.0
         times = [(state.when or 0.0) - start for state in (first.earlier, first.later)]
         window = f" --from {max(0.0, min(times) - 0.1):.1f} --to {max(times) + 0.1:.1f}"
-    diagram = to_type(["python3", "-m", "raft_threads", "diagram", str(output)])
-    lab = to_type(["python3", "run_demo.py", "lab", "trace", str(output), "--open"])
+    diagram = hint("diagram", output)
+    lab = hint("lab", "trace", output, "--open")
     return ["", f"See {which}:", f"   {diagram}{window}", f"   {lab}"]
 
 

@@ -21,6 +21,7 @@ from datetime import date, datetime
 from functools import lru_cache
 from typing import Any, NamedTuple, Optional, Union
 
+from raft_threads.cli.hints import page
 from raft_threads.server.events.trace import HEADER_KEY
 from raft_threads.server.system.text_files import encoding_of
 
@@ -110,7 +111,7 @@ class Reader:
             place, missing = self._incomplete
             raise BadLines(f'{place}: this line has no "{missing}"; each needs "server" and "term"')
         raise BadLines(
-            'no line has a JSON object with "server" and "term"; print each in one line (docs/your-own-raft.md)'
+            f'no line has a JSON object with "server" and "term"; print each in one line ({page("your-own-raft.md")})'
         )
 
     def _merged(self) -> Iterator[Line]:

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from itertools import chain
 from typing import NamedTuple
 
+from raft_threads.cli.hints import hint
 from raft_threads.learn.checks.facts import Finding
 from raft_threads.learn.checks.states import ServerState
 from raft_threads.learn.rules import RULES
@@ -58,7 +59,7 @@ def read_again(rules: Sequence[str], advice: str = "") -> Iterator[str]:
     for rule in rules:
         more = f" {advice}" if advice and rule == rules[0] else ""
         yield f"   {rule} ({RULES[rule].read}): {RULES[rule].says}{more}"
-    yield f"\nWhy {rules[0]} is there, with code and tests:\n   python3 run_demo.py rule {rules[0]}"
+    yield f"\nWhy {rules[0]} is there, with code and tests:\n   {hint('rule', rules[0])}"
 
 
 def after(state: ServerState, start: float) -> str:

@@ -88,7 +88,7 @@ def test_rule_prints_what_it_says_its_function_and_its_tests(say: Say) -> None:
     assert out.startswith("F2.Leaders.4 ") and "Why: " in out
     assert "   def advance_commit_index(state: State) -> None:\n" in out
     assert "state.log.term_at(n) == state.current_term" in out
-    assert " run_demo.py step F2.Leaders.4\n" in out
+    assert "run_demo.py step F2.Leaders.4\n" in out
     assert all(f"   {test}\n" in out for test in marked_tests()["F2.Leaders.4"])
     assert "run_demo.py break F2.Leaders.4" in out
 

@@ -59,7 +59,7 @@ def test_back_types_no_command_again_that_only_looks(line):
 
 
 def test_the_words_are_there_in_every_pdb_that_starts_at_the_top_of_the_project():
-    assert "step_words" in (ROOT / ".pdbrc").read_text()
+    assert "pdb_commands" in (ROOT / ".pdbrc").read_text()
 
 
 def test_a_state_is_printed_with_what_tells_servers_apart_first():

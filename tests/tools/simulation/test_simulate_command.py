@@ -53,9 +53,9 @@ def test_a_seed_that_fails_is_named_with_its_property_and_how_to_replay_it(say: 
         assert code == 1
         failed = re.search(r"^seed (\d) failed: One Vote per Term$", out, re.MULTILINE)
         assert failed, out
-        replay = f"python -m raft_threads simulate --seed {failed[1]} --servers 5 --seconds 2 --profile hostile"
+        replay = f"run_demo.py simulate --seed {failed[1]} --servers 5 --seconds 2 --profile hostile"
         assert replay in out
-        code, out, _ = say(*replay.split()[3:])
+        code, out, _ = say(*replay.split()[1:])
     assert code == 1
     assert "failed: One Vote per Term" in out
 

@@ -6,6 +6,7 @@ import json
 import shutil
 from pathlib import Path
 
+from raft_threads.cli.hints import NEEDS_CHECKOUT, hint
 from raft_threads.learn.exercises.exercise import (
     NOTE,
     PROJECT,
@@ -73,4 +74,4 @@ def refuse_unless_project() -> None:
         project = json.loads((PROJECT / NOTE).read_text(encoding="utf-8"))["project"]
         raise ExerciseError(f"this is a scratch copy itself; start the run_demo.py in {project}")
     if not (PROJECT / "tests").is_dir():
-        raise ExerciseError(f"there are no tests in {PROJECT}; exercises need the whole project, not only the package")
+        raise ExerciseError(f"this exercise {NEEDS_CHECKOUT}; without one, try: {hint('exercise', 'raft', 'my')}")

@@ -5,10 +5,10 @@
 
 from __future__ import annotations
 
-import importlib
 import sys
 from pathlib import Path
 
+from raft_threads.cli import programs
 from raft_threads.learn.exercises.exercise import ExerciseError
 from raft_threads.learn.exercises.section_5.bridge import Bridge
 from raft_threads.learn.exercises.section_5.checked_calls import Functions
@@ -24,7 +24,7 @@ def main(directory: str, *command: str) -> int:
         return 2
     functions.use(functions.file.written)
     with Bridge(functions).in_place():
-        return int(importlib.import_module("raft_threads.__main__").main(list(command)))
+        return programs.main(list(command))
 
 
 if __name__ == "__main__":

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Optional, TextIO
 
 from raft_threads.cli.docstrings import docstring_of
+from raft_threads.cli.hints import hint
 from raft_threads.learn.checks.properties import (
     ELECTION_SAFETY,
     LEADER_APPEND_ONLY,
@@ -20,7 +21,6 @@ from raft_threads.learn.checks.properties import (
 from raft_threads.learn.diagrams.command import write_svg
 from raft_threads.learn.diagrams.run import Run
 from raft_threads.learn.diagrams.text import draw_text
-from raft_threads.learn.exercises.exercise import PROJECT
 from raft_threads.learn.exercises.section_5.bridge import Bridge
 from raft_threads.learn.exercises.section_5.checked_calls import Functions
 from raft_threads.learn.exercises.section_5.raft_file import RaftFile, Stage, stages
@@ -28,7 +28,6 @@ from raft_threads.learn.exercises.section_5.search import Attempt, Trouble, firs
 from raft_threads.server.events.deliveries import Delivery
 from raft_threads.server.events.events import PeerLostEntries, Stopped
 from raft_threads.server.events.trace import Trace
-from raft_threads.server.system.platforms import to_type
 
 PROPERTIES = (ELECTION_SAFETY, LEADER_APPEND_ONLY, LOG_MATCHING, LEADER_COMPLETENESS, STATE_MACHINE_SAFETY, LIVENESS)
 WIDTH = 100
@@ -46,8 +45,7 @@ AFTERWARDS = (
 
 def typed(*arguments: str) -> str:
     """Return a command of `exercise` as a learner can type it, from where they are."""
-    program = "run_demo.py" if Path.cwd() == PROJECT else f"{PROJECT}/run_demo.py"
-    return to_type(["python3", program, "exercise", *arguments])
+    return hint("exercise", *arguments)
 
 
 def check(directory: Path, out: TextIO) -> bool:

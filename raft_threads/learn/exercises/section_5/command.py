@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-import importlib
 import sys
 from bdb import BdbQuit
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Optional
 
+from raft_threads.cli.hints import prog
+from raft_threads.cli.programs import main_of_demo
 from raft_threads.learn.clusters import process_cluster as cluster
 from raft_threads.learn.exercises.exercise import NOTE, ExerciseError
 from raft_threads.learn.exercises.section_5 import check_stages
@@ -72,9 +73,9 @@ def check(directory: Path) -> bool:
 def run(directory: Path, command: Sequence[str]) -> int:
     """Run another command, like `lab`, with the learner's servers; return its exit code."""
     if not command or command[0] == "exercise":
-        raise ExerciseError("name what to run: lab, story, figure-8, shell, or another one of run_demo.py --list")
+        raise ExerciseError(f"name what to run: lab, story, figure-8, shell, or another one of {prog('--list')}")
     functions = Functions(RaftFile(directory))
     functions.use(functions.file.written)
     program = ["-m", __package__, str(directory.resolve())]  # for servers that are processes
     with functions.watchdog.on_duty(), Bridge(functions).in_place(), replaced(cluster, "PROGRAM", program):
-        return int(importlib.import_module("raft_threads.__main__").main_of_demo(list(command)))
+        return main_of_demo(list(command))

@@ -7,6 +7,7 @@ import sys
 import tempfile
 from pathlib import Path
 
+from raft_threads.cli.hints import for_this_place, hint, page, prog
 from raft_threads.learn.your_raft.check_raft.cluster import Cluster
 from raft_threads.learn.your_raft.check_raft.faults import Faults
 from raft_threads.learn.your_raft.check_raft.report import Result
@@ -26,8 +27,8 @@ Run your own Raft, in any language, in a bad network: which rule of Figure 2
 does it break? It speaks Maelstrom's protocol: see docs/your-own-raft.md"""
 EXAMPLES = """\
 A script, and a compiled program:
-  python3 run_demo.py check-raft python3 docs/my_raft.py
-  python3 run_demo.py check-raft --servers 5 --kill ./my-raft
+  {check_raft} {example}
+  {check_raft} --servers 5 --kill ./my-raft
 
 Exit codes: 0 nothing is wrong in this run; 1 something is; 2 wrong arguments,
 or the program could not be judged."""
@@ -50,8 +51,10 @@ def main(argv: list[str]) -> int:
 def parse(argv: list[str]) -> argparse.Namespace:
     """Return the arguments, or exit with what is wrong with them."""
     usage = "%(prog)s [OPTIONS] PROGRAM [ITS ARGUMENTS]"
+    example = to_type([for_this_place("python3"), page("my_raft.py")])
+    purpose, examples = for_this_place(PURPOSE), EXAMPLES.format(check_raft=hint("check-raft"), example=example)
     parser = argparse.ArgumentParser(
-        "run_demo.py check-raft", usage, PURPOSE, EXAMPLES, formatter_class=argparse.RawDescriptionHelpFormatter
+        prog("check-raft"), usage, purpose, examples, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     add = parser.add_argument
     add("--servers", type=int, default=3, choices=range(3, 8), metavar="N", help="3 to 7 servers (default: 3)")
@@ -65,7 +68,7 @@ def parse(argv: list[str]) -> argparse.Namespace:
     elif late := [word for word in arguments.program if word.split("=")[0] in ("--servers", "--time", "--kill", "-o")]:
         parser.error(f"put {late[0]} before the program; if it is the program's own option, put -- before the program")
     if not arguments.program:
-        parser.error("name the program to run, like ./my-raft, or python3 docs/my_raft.py")
+        parser.error(f"name the program to run, like ./my-raft, or {example}")
     if not 0 <= arguments.time <= LONGEST_RUN:
         parser.error(f"--time is 0 to {LONGEST_RUN} seconds, not {arguments.time:g}; for more, run it several times")
     return arguments
@@ -102,7 +105,7 @@ def check(cluster: Cluster, arguments: argparse.Namespace) -> int:
     if result.mistake or not problem:
         print("\n".join(result.text(faults)))
     if result.mistake or len(cluster.record.shown) > len(cluster.names) or not problem:
-        lab = to_type(["python3", "run_demo.py", "lab", "trace", str(trace), "--open"])
+        lab = hint("lab", "trace", trace, "--open")
         print(f"\n{cluster.record.log.name} has all messages. See the run:\n   {lab}", flush=True)
     if problem:
         print(f"check-raft: {problem}", file=sys.stderr)

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Optional
 
+from raft_threads.cli.hints import page
 from raft_threads.learn.checks.command import summary
 from raft_threads.learn.checks.histories import READ
 from raft_threads.learn.checks.linearizability import check, describe
@@ -75,4 +76,4 @@ class Result:
             return [text for field, text in needed.items() if field not in fields]
         votes = [vote for term in judge.votes.votes.values() for vote in term.values() if vote.voted_for != vote.server]
         unknown = "votes, " * (not votes) + "leaders, " * (not judge.facts.leaders)
-        return [f'{unknown}logs and commits: print states, with "log", on standard error (docs/your-own-raft.md)']
+        return [f'{unknown}logs and commits: print states, with "log", on standard error ({page("your-own-raft.md")})']

@@ -1,0 +1,140 @@
+"""The two programs: `run_demo.py` for learning, `raft-threads` for servers. They list the commands, and run one."""
+
+from __future__ import annotations
+
+import argparse
+import difflib
+import io
+import sys
+import textwrap
+from contextlib import suppress
+from typing import NamedTuple, Optional
+
+from raft_threads import __version__
+from raft_threads.cli.commands import AT_FIRST, LEARNING, SERVING, Command, Parsed, parser_with
+from raft_threads.cli.hints import NEEDS_CHECKOUT, for_this_place, is_project
+from raft_threads.server.system.streams import run_and_flush
+
+INTERRUPTED = 130
+EXIT_CODES = """\
+Exit codes: 0 done; 1 the answer is no, or the server could not run; 2 wrong
+arguments; 3 not executed; 4 may or may not have been executed."""
+
+
+class Program(NamedTuple):
+    """What differs between the two programs. Each lists its `own` commands, and `first` is the heading of that list."""
+
+    name: str
+    does: str
+    first: str
+    own: dict[str, Command]
+    other: str
+    reader_has_gone: int
+
+    @property
+    def commands(self) -> dict[str, Command]:
+        """All commands, as this program understands their names."""
+        return {**SERVING, **LEARNING, **self.own}
+
+
+RUN_DEMO = Program(
+    "run_demo.py",
+    "See Raft happen. Without a command, this plays the story.",
+    "For a first visit:",
+    LEARNING,
+    "For servers and their clients: python3 -m raft_threads --list",
+    reader_has_gone=0,
+)
+RAFT_THREADS = Program(
+    "raft-threads",
+    f"A replicated key-value store on Raft: its servers and their clients.\n\n{EXIT_CODES}",
+    "For a first cluster:",
+    SERVING,
+    "To see how Raft works: python3 run_demo.py --list",
+    reader_has_gone=INTERRUPTED,
+)
+
+
+def main(argv: Optional[list[str]] = None) -> int:
+    """Run `raft-threads` with `argv` (default: this process's arguments), and return its exit code."""
+    return start(argv, RAFT_THREADS)
+
+
+def main_of_demo(argv: Optional[list[str]] = None) -> int:
+    """Run `run_demo.py` in the same way. Return 0 if all checks held, 1 if not, 130 after an interrupt."""
+    return start(argv, RUN_DEMO)
+
+
+def start(argv: Optional[list[str]], program: Program) -> int:
+    """Run the command in `argv`, or say what is wrong with it."""
+    words = sys.argv[1:] if argv is None else argv
+    try:
+        return run_and_flush(program.name, lambda: run(words, program), program.reader_has_gone)
+    except KeyboardInterrupt:
+        return INTERRUPTED
+
+
+def run(argv: list[str], program: Program = RAFT_THREADS) -> int:
+    """Run the command in `argv`, or list the commands."""
+    name = argv[0] if argv else ""
+    command = program.commands.get(name)
+    if program is RUN_DEMO and is_for_a_scenario(name):
+        command = LEARNING["story"]._replace(one_of_several=name or "story")
+    if command not in SERVING.values():  # what clients print is their data, and stays as it is
+        allow_all_letters()
+    return overview(argv, program) if command is None else int(command.load()(argv[1:]))
+
+
+def is_for_a_scenario(first: str) -> bool:
+    """Return whether a command line begins with an option of the demo's scenarios, or is empty."""
+    return not first or first.startswith("-") and first not in ("-h", "--help", "--list", "--version")
+
+
+def build_parser(command: Optional[str] = None, program: str = RAFT_THREADS.name) -> argparse.ArgumentParser:
+    """Return a parser for programs that check a command line and don't run it: for `command`, or for all it can."""
+    rows = RAFT_THREADS.commands
+    mains = (rows[name].resolve() for name in ([command] if command in rows else rows))
+    return parser_with(program, *(main.add for main in dict.fromkeys(mains) if isinstance(main, Parsed)))
+
+
+def overview(argv: list[str], program: Program) -> int:
+    """Print the program's commands, or say that it has no command of this name."""
+    lists = listing(program)
+    if not is_project():  # an installed package has no run_demo.py
+        others = {name: command for name, command in LEARNING.items() if name not in SERVING}
+        lists += f"\n\n{listing(RUN_DEMO._replace(own=others))}\n\n"
+        lists += textwrap.fill(f"`step`, like every `exercise` but `exercise raft`, {NEEDS_CHECKOUT}.", 79)
+    ends = ["Each command has a --help of its own.", *[for_this_place(program.other)] * is_project()]
+    parser = argparse.ArgumentParser(
+        prog=program.name,
+        usage="%(prog)s [COMMAND] [ARGUMENTS]",
+        description=program.does,
+        epilog="\n".join([lists, "", *ends]),
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
+    parser.add_argument("command", nargs="?", help=argparse.SUPPRESS)
+    parser.add_argument("--list", action="store_true", help="show only the list below")
+    parser.add_argument("--version", action="version", version=f"raft-threads {__version__}")
+    arguments, _ = parser.parse_known_args(argv)
+    if arguments.list:
+        print(lists)
+        return 0
+    if arguments.command is None:
+        parser.error("name a command; --list shows them")
+    near = difflib.get_close_matches(arguments.command, program.commands, n=3)
+    hint = f"did you mean {' or '.join(near)}?" if near else "--list shows them"
+    parser.error(f"there is no command {arguments.command!r}; {hint}")
+
+
+def listing(program: Program) -> str:
+    """Return a line for each of the program's own commands."""
+    lines = [f"  {name:14}{command.shows}" for name, command in program.own.items()]
+    return "\n".join([program.first, *lines[:AT_FIRST], "", "For later:", *lines[AT_FIRST:]])
+
+
+def allow_all_letters() -> None:
+    """Use question marks for characters that the terminal lacks, like §."""
+    for stream in (sys.stdin, sys.stdout):
+        if isinstance(stream, io.TextIOWrapper):
+            with suppress(io.UnsupportedOperation):  # pdb has read its commands from there already
+                stream.reconfigure(errors="replace")
