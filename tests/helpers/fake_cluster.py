@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import threading
+import time
 from collections.abc import Sequence
 from typing import Callable, Optional
 
@@ -37,10 +38,26 @@ class FirstThrow:
         return 0.0
 
 
-def client_of(*addresses: Address, timeout: float = LONG, sessions: bool = True) -> Client:
+class HastyClock:
+    """A `time` in which a pause takes no real time, but counts a hundredfold.
+
+    A client with the timeout LONG then gives up after five rounds, and still waits long for each single answer.
+    """
+
+    skipped = 0.0
+
+    def monotonic(self) -> float:
+        return time.monotonic() + self.skipped
+
+    def sleep(self, seconds: float) -> None:
+        self.skipped += 100 * seconds
+
+
+def client_of(*addresses: Address, timeout: float = LONG, sessions: bool = True, hasty: bool = False) -> Client:
     """Return a client of n1, n2 and so on, that begins with the first of `addresses`."""
     servers = {f"n{number}": address for number, address in enumerate(addresses, 1)}
-    return Client(servers, timeout=timeout, sessions=sessions, runtime=Runtime(random=FirstThrow()))
+    runtime = Runtime(random=FirstThrow(), time=HastyClock() if hasty else time)
+    return Client(servers, timeout=timeout, sessions=sessions, runtime=runtime)
 
 
 def ok(**fields: object) -> CommandResult:
