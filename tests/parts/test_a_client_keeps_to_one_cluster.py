@@ -12,6 +12,7 @@ from typing import Callable
 
 import pytest
 from commands_in_process import Say
+from doubles import NEVER
 from fake_cluster import FirstThrow
 from raw_sockets import HELLO, PATIENCE, Listening, RawServer, free_addresses, line
 
@@ -24,19 +25,21 @@ from raft_threads.server.raft_server import KeyValueServer
 from raft_threads.server.storage.interface import ClusterIdentity
 from raft_threads.server.system.runtime import Runtime
 
-Serve = Callable[[str, dict[str, Address]], None]
+pytestmark = pytest.mark.usefixtures("patient_clients")
+Serve = Callable[[str, dict[str, Address]], KeyValueServer]
 ADVICE = f"; {ONE_CLUSTER_ADVICE}"
 
 
 @pytest.fixture(name="serve")
 def servers_that_end_with_the_test(tmp_path: Path) -> Iterator[Serve]:
-    """Return a function that starts a server with a list of servers."""
+    """Return a function that starts a server with a list of servers. Only the test starts elections."""
     with ExitStack() as stack:
 
-        def serve(server: str, cluster: dict[str, Address]) -> None:
-            started = KeyValueServer(server, cluster, tmp_path / server)
+        def serve(server: str, cluster: dict[str, Address]) -> KeyValueServer:
+            started = KeyValueServer(server, cluster, tmp_path / server, timing=NEVER)
             stack.callback(started.stop)
             started.start()
+            return started
 
         yield serve
 
@@ -53,9 +56,9 @@ def beginning_with(server: str, addresses: dict[str, Address], timeout: float = 
 def test_no_acknowledged_write_is_missing_for_the_next_client(serve: Serve) -> None:
     """n1 was first started with a list that was cut short. It leads a cluster of its own, and others don't see it."""
     addresses = free_addresses("n1", "n2", "n3")
-    serve("n1", only(addresses, "n1"))
-    for server in ("n2", "n3"):
-        serve(server, addresses)
+    serve("n1", only(addresses, "n1")).node.expire_election_timer()
+    serve("n3", addresses)
+    serve("n2", addresses).node.expire_election_timer()
     for servers in (only(addresses, "n1"), only(addresses, "n2", "n3")):
         with Client(servers, timeout=PATIENCE) as client:
             client.put("both clusters", "have a leader")
@@ -79,7 +82,7 @@ def test_a_server_that_was_started_without_join_is_noticed_by_each_client(serve:
     """Whichever server a client begins with. `status` says it, too."""
     addresses = free_addresses("n1", "n4")
     for server in addresses:
-        serve(server, only(addresses, server))
+        serve(server, only(addresses, server)).node.expire_election_timer()
     for server in addresses:
         with Client(only(addresses, server), timeout=PATIENCE) as client:
             client.put("x", server)

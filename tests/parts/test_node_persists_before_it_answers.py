@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from doubles import Background, Bench, Waits, agree, silent
+from doubles import PATIENCE, Background, Bench, Waits, agree, silent
 from drawing import append_entries, entries_of
 
 from raft_threads.messages import AppendEntriesReply, Reply, Request, RequestVote, RequestVoteReply
@@ -66,7 +66,7 @@ def test_the_leader_sends_entries_while_its_own_disk_is_busy_and_counts_itself_o
 
     with Bench(answer=only_n2_answers) as bench:
         bench.lead()
-        answer = bench.begin_write(lambda: bench.node.propose(b"x", 5))
+        answer = bench.begin_write(lambda: bench.node.propose(b"x", PATIENCE))
         bench.transport.wait_for(lambda peer, request: peer == "n2" and getattr(request, "prev_log_index", 0) == 2)
         assert bench.node.status().commit_index == 1, "n2 has it; one of three, as the leader's own disk does not"
         bench.storage.gate.open()

@@ -36,14 +36,14 @@ def test_the_lock_is_free_while_a_socket_the_disk_or_the_state_machine_is_waited
         bench.lead()
         for gate in (bench.transport.gate, bench.machine.gate):
             gate.close()
-        answer = Background(lambda: bench.node.propose(b"x", 5))
+        answer = Background(lambda: bench.node.propose(b"x", PATIENCE))
         bench.transport.gate.wait_until_held()
         assert bench.node.status().last_log_index == 2
         bench.transport.gate.open()
         bench.machine.gate.wait_until_held()
         assert bench.node.status().last_applied == 1
         bench.storage.gate.close()
-        second = Background(lambda: bench.node.propose(b"y", 5))
+        second = Background(lambda: bench.node.propose(b"y", PATIENCE))
         bench.storage.gate.wait_until_held()
         assert bench.node.status().last_log_index == 3
         for gate in (bench.storage.gate, bench.machine.gate):
@@ -88,7 +88,7 @@ def test_entries_are_sent_at_once_and_not_with_the_next_heartbeat() -> None:
     with Bench(timing=UNHURRIED) as bench:
         bench.node.expire_election_timer()
         bench.see(events.BecameLeader)
-        assert bench.node.propose(b"x", 5) == b"1"
+        assert bench.node.propose(b"x", PATIENCE) == b"1"
 
 
 @pytest.mark.parametrize(
@@ -144,7 +144,7 @@ def test_a_command_that_another_leader_commits_succeeds_after_all() -> None:
     with Bench() as bench:
         bench.lead()
         bench.transport.answer = votes_only
-        answer = Background(lambda: bench.node.propose(b"x", 5))
+        answer = Background(lambda: bench.node.propose(b"x", PATIENCE))
         bench.recorder.wait_until(lambda: bench.node.status().last_log_index == 2, "the command is in the log")
         bench.transport.deliver("n2", append_entries(2, term=2, prev=(2, 1), leader_id="n2", leader_commit=3))
         assert answer.result() == b"1"
@@ -189,7 +189,7 @@ def test_a_request_that_contradicts_fig_3_is_refused_and_the_server_continues() 
         term = bench.lead()
         with pytest.raises(RequestRefused, match="Election Safety"):
             bench.transport.deliver("n2", append_entries(term=term, leader_id="n2"))
-        assert bench.node.propose(b"x", 5) == b"1"
+        assert bench.node.propose(b"x", PATIENCE) == b"1"
 
 
 def test_a_term_that_no_elections_can_have_led_to_is_not_adopted() -> None:
@@ -228,7 +228,7 @@ def test_every_thread_has_a_name_that_says_whose_it_is() -> None:
     assert names <= set(re.findall(r"n1/[\w-]+", page))
 
 
-def test_a_server_stops_within_a_second_and_leaves_no_thread() -> None:
+def test_a_server_stops_without_waiting_for_answers_and_leaves_no_thread() -> None:
     """However it is busy: here as a leader with requests under way."""
     before = set(threading.enumerate())
     bench = Bench()
@@ -239,7 +239,7 @@ def test_a_server_stops_within_a_second_and_leaves_no_thread() -> None:
         end = Background(bench.node.wait_until_stopping)
         began = time.monotonic()
         bench.node.stop()
-        assert time.monotonic() - began < 1
+        assert time.monotonic() - began < PATIENCE / 2, "the gate holds its requests for PATIENCE"
         assert end.result() is None
         assert set(threading.enumerate()) == before
     assert bench.storage.closed
@@ -268,7 +268,7 @@ def test_a_thread_that_fails_stops_the_whole_server() -> None:
         bench.lead()
         bench.machine.apply = None  # type: ignore[assignment, method-assign]
         with pytest.raises(OutcomeUnknown):
-            bench.node.propose(b"x", 5)
+            bench.node.propose(b"x", PATIENCE)
         assert isinstance(bench.node.wait_until_stopping(), TypeError)
 
 
@@ -313,7 +313,7 @@ def test_a_cluster_of_one_leads_only_once_its_own_vote_is_saved() -> None:
         bench.storage.gate.open()
         bench.see(events.BecameLeader)
         assert bench.storage.writes[0] == (1, "n1")
-        assert bench.node.propose(b"x", 5) == b"1"
+        assert bench.node.propose(b"x", PATIENCE) == b"1"
 
 
 def test_a_request_of_the_last_election_that_is_lost_late_does_not_hold_up_the_new_one() -> None:

@@ -94,23 +94,23 @@ def test_a_torn_record_is_cut_off_and_a_damaged_one_keeps_the_server_from_starti
     """docs/storage-format.md. The others have what was cut off (§5.3)."""
     with ProcessCluster(SERVERS) as cluster, cluster.client() as client:
         client.put("x", "the last record")
-        leader = cluster.leader().id
-        follower = next(server for server in SERVERS if server != leader)
-        log = cluster.directory / follower / "log"
-        wait_until(lambda: b"the last record" in log.read_bytes(), f"{follower} does not get the entry")
-        cluster.kill(follower)
+        logs = [cluster.directory / server / "log" for server in SERVERS]
+        wait_until(lambda: all(b"the last record" in log.read_bytes() for log in logs), "not all get the entry")
+        for server in SERVERS:  # a leader that stays up would report that n1 has lost an entry that it acknowledged
+            cluster.kill(server)
+        log = logs[0]
         log.write_bytes(log.read_bytes()[:-7])
-        cluster.restart(follower)
-        assert cluster.running[follower].wait_for_line(r"WARNING.*log line \d+: cut off an incomplete entry")
-        cluster.kill(leader)  # now `follower` is needed
+        for server in ("n1", "n2"):  # without n3, n1 is needed
+            cluster.restart(server)
+        assert cluster.running["n1"].wait_for_line(r"WARNING.*log line \d+: cut off an incomplete entry")
         assert client.get("x") == "the last record"
 
-        cluster.restart(leader)
-        cluster.kill(follower)
+        cluster.restart("n3")
+        cluster.kill("n1")
         lines = log.read_bytes().splitlines(keepends=True)
         damaged = b"".join([lines[0], lines[1][:12] + b"#" + lines[1][13:], *lines[2:]])
         log.write_bytes(damaged)
         with pytest.raises(CannotListen, match="log line 2 is damaged"):
-            cluster.restart(follower)
-        assert cluster.running[follower].process.wait() == 1 and log.read_bytes() == damaged
+            cluster.restart("n1")
+        assert cluster.running["n1"].process.wait() == 1 and log.read_bytes() == damaged
         assert client.get("x") == "the last record"

@@ -36,7 +36,7 @@ from raft_threads.server.network.client_messages import (
 )
 from raft_threads.server.network.wire import Message
 
-SOON = 0.2
+pytestmark = pytest.mark.usefixtures("patient_clients")
 
 
 @pytest.fixture
@@ -99,8 +99,8 @@ def test_when_the_time_is_up_the_client_says_what_is_known(
     log: SharedLog, behaviour: Behaviour, outcome: type[Exception]
 ) -> None:
     """§8: the command was not executed, or it is in doubt."""
-    with FakeServer(log, behaviour) as server, client_of(server.address, timeout=SOON) as client:
-        with pytest.raises(outcome, match="within 0.2 s"):
+    with FakeServer(log, behaviour) as server, client_of(server.address, hasty=True) as client:
+        with pytest.raises(outcome, match="within 20 s"):
             client.put("x", "1")
         assert len(server.commands) > 1
 
@@ -108,7 +108,7 @@ def test_when_the_time_is_up_the_client_says_what_is_known(
 def test_a_command_stays_in_doubt_when_later_attempts_definitely_fail(log: SharedLog) -> None:
     """The first attempt may have been executed."""
     with FakeServer(log, lose_the_answer, answer(NOT_LEADER)) as server:
-        with client_of(server.address, timeout=SOON) as client:
+        with client_of(server.address, hasty=True) as client:
             with pytest.raises(
                 OutcomeUnknown, match="an earlier attempt may have succeeded: the server stopped answering"
             ):
@@ -123,7 +123,7 @@ def test_a_command_stays_in_doubt_when_later_attempts_definitely_fail(log: Share
 def test_a_command_that_was_given_up_is_never_executed_after_the_next_one(log: SharedLog) -> None:
     """Diss. §6.3: the next command says that the client no longer waits for it."""
     with FakeServer(log, lose_the_request) as server:
-        with client_of(server.address, timeout=SOON) as client:
+        with client_of(server.address, hasty=True) as client:
             with pytest.raises(OutcomeUnknown):
                 client.put("x", "late")
             server.script[:] = [lead]
@@ -135,7 +135,7 @@ def test_a_command_that_was_given_up_is_never_executed_after_the_next_one(log: S
 
 def test_a_read_without_an_answer_is_no_doubt(log: SharedLog) -> None:
     """It has changed nothing."""
-    with FakeServer(log, lose_the_answer) as server, client_of(server.address, timeout=SOON) as client:
+    with FakeServer(log, lose_the_answer) as server, client_of(server.address, hasty=True) as client:
         with pytest.raises(NotExecuted, match="stopped answering"):
             client.get("x")
 
@@ -175,7 +175,7 @@ def test_an_expired_session_leaves_a_command_in_doubt_in_doubt(log: SharedLog) -
 
 def test_sessions_that_expire_at_once_end_with_the_clients_time(log: SharedLog) -> None:
     """The client does not flood the log with new sessions."""
-    with FakeServer(log, answer(EXPIRED)) as server, client_of(server.address, timeout=SOON) as client:
+    with FakeServer(log, answer(EXPIRED)) as server, client_of(server.address, hasty=True) as client:
         with pytest.raises(NotExecuted, match="session has expired"):
             client.put("x", "1")
     assert 2 <= len(log.entries) <= 10
@@ -186,7 +186,7 @@ def test_a_session_whose_opening_got_no_answer_is_opened_again(log: SharedLog) -
     with FakeServer(log, register=[lose_the_answer, do_not_know, lead]) as server, client_of(server.address) as client:
         assert client.increment("x") == 1
     assert [entry.kind for entry in log.entries] == ["register", "register", "register", "session"]
-    with FakeServer(log, register=[lose_the_answer]) as server, client_of(server.address, timeout=SOON) as client:
+    with FakeServer(log, register=[lose_the_answer]) as server, client_of(server.address, hasty=True) as client:
         with pytest.raises(NotExecuted, match="stopped answering"):
             client.put("x", "1")
         assert server.commands == []

@@ -237,7 +237,7 @@ def test_a_caller_that_never_reads_its_answers_slows_no_other() -> None:
         assert listening.still_serves()
         began = time.monotonic()
         listening.server.close()
-        assert time.monotonic() - began < 1
+        assert time.monotonic() - began < PATIENCE / 2
 
 
 # Silence
@@ -352,11 +352,11 @@ def test_clients_never_take_the_places_of_peers(monkeypatch: pytest.MonkeyPatch)
 
 
 def test_many_callers_can_connect_before_the_first_is_accepted() -> None:
-    """With a short queue the kernel would turn some away, and they would try again only after a second."""
+    """With a short queue the kernel would turn some away, again and again, since none is accepted here."""
     address = free_addresses("n1")["n1"]
     server = RpcServer("n1", "raft", address, answer_client)
     try:
-        callers = [socket.create_connection(address, timeout=0.9) for _ in range(64)]
+        callers = [socket.create_connection(address, timeout=PATIENCE) for _ in range(64)]
         for caller in callers:
             caller.close()
     finally:
@@ -409,15 +409,16 @@ def test_a_connection_that_gets_no_thread_is_closed_and_harms_nobody(monkeypatch
         assert listening.still_serves()
 
 
-def test_close_ends_fifty_silent_clients_and_peers_in_well_under_a_second() -> None:
+def test_close_ends_fifty_silent_clients_and_peers_without_waiting_for_them(monkeypatch: pytest.MonkeyPatch) -> None:
     """socketserver's own server_close() would wait for them forever."""
+    monkeypatch.setattr(rpc_server, "HELLO_TIMEOUT", 1000.0)
     before = set(threading.enumerate())
     with Listening() as listening:
         clients = [listening.connect() for _ in range(25)] + [listening.greet() for _ in range(25)]
         clients += [listening.greet("n2"), listening.greet("n3")]
         began = time.monotonic()
         listening.server.close()
-        assert time.monotonic() - began < 1
+        assert time.monotonic() - began < PATIENCE / 2
         assert set(threading.enumerate()) == before
         assert all(client.is_ended() for client in clients)
         for client in clients:

@@ -260,13 +260,13 @@ def test_the_timeout_is_for_all_addresses_of_a_name(monkeypatch: pytest.MonkeyPa
     monkeypatch.setattr(socket, "getaddrinfo", lambda *where, **options: [(0, 0, 0, "", place) for place in places])
     refusing = free_addresses("n1")["n1"]
     with silent_ports(8) as silent, RawServer(lambda connection: connection.sendall(WELCOME)) as server:
-        places[:] = silent
+        places[:] = silent * 10  # 24 s, if each had the whole timeout
         began = time.monotonic()
         with pytest.raises(CannotConnect, match="cannot connect to n1.example:3300: timed out"):
             Connection(Address("n1.example", 3300), 0.3)
-        assert time.monotonic() - began < 1
+        assert time.monotonic() - began < PATIENCE / 2
         for places[:] in ([*silent[1:], server.address], [refusing, server.address], [server.address, refusing]):
-            connect(Hello("raft"), None, Address("n1.example", 3300), 1.0).close()
+            connect(Hello("raft"), None, Address("n1.example", 3300), 3.0).close()
         assert server.accepted == 3
         places[:] = [refusing, refusing]
         with pytest.raises(CannotConnect, match="Connection refused"):
@@ -293,7 +293,7 @@ def test_an_answer_that_drips_in_costs_no_more_than_the_timeout() -> None:
         began = time.monotonic()
         with pytest.raises(CannotConnect, match="does not answer as a server should"):
             connect(Hello("raft"), None, server.address, 0.2)
-        assert time.monotonic() - began < 2
+        assert time.monotonic() - began < PATIENCE / 2
 
 
 def test_a_server_gets_its_port_back_although_others_tried_to_connect_to_it(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -340,7 +340,7 @@ def test_a_peer_that_we_cannot_connect_to_costs_little_time(monkeypatch: pytest.
 
 
 def test_close_ends_calls_that_wait() -> None:
-    """Well under a second, although the peer never answers and the timeout is long."""
+    """It does not wait for their timeout, although the peer never answers."""
     asked = threading.Event()
 
     def behave(connection: socket.socket) -> None:
@@ -356,4 +356,4 @@ def test_close_ends_calls_that_wait() -> None:
         for ended in (call, Background(lambda: transport.call("n2", vote(1), PATIENCE))):
             with pytest.raises(PeerDidNotAnswer):
                 ended.result()
-        assert time.monotonic() - began < 1
+        assert time.monotonic() - began < PATIENCE / 2

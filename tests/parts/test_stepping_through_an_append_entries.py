@@ -7,6 +7,7 @@ from pathlib import Path
 from types import FrameType
 from typing import Any
 
+from doubles import NEVER
 from raw_sockets import HELLO, RawClient, free_addresses, line
 
 import raft_threads
@@ -48,7 +49,7 @@ class Steps:
 def test_an_append_entries_with_one_entry_takes_few_steps_from_the_socket_to_the_reply(tmp_path: Path) -> None:
     """Rule, save, reply: what the follower does besides must not hide that."""
     addresses = free_addresses("n1", "n2", "n3")
-    follower = KeyValueServer("n1", addresses, tmp_path)
+    follower = KeyValueServer("n1", addresses, tmp_path, timing=NEVER)
     request = {"type": "append_entries", "term": 1, "leader_id": "n2", "prev_log_term": 0, "leader_commit": 0}
     steps = Steps("n1/rpc-from-n2")
     threading.setprofile(steps.profile)

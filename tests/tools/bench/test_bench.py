@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import json
 import os
 import signal
@@ -61,9 +62,10 @@ def our_round(rate: float, p50: float = 0.001) -> Round:
 
 
 def test_each_synchronous_client_has_a_session_and_one_command_under_way(
-    server: KeyValueServer, addresses: dict[str, Address]
+    server: KeyValueServer, addresses: dict[str, Address], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """§8: the load is what clients do."""
+    """§8: the load is what clients do. Its clock moves with each look, so a busy machine completes commands, too."""
+    monkeypatch.setattr("time.perf_counter", itertools.count(1.0, 0.0005).__next__)
     assert run_load(lambda: OurClient(addresses["n1"], CLUSTER, "", reads=True), 2, 0.05, {}).operations > 0
     before = server.node.log_entries()
     assert {entry.kind for entry in before} == {"noop", "register"}, "reads write nothing"
