@@ -61,7 +61,7 @@ FORMER_NAMES = {
     "learn.companion.sheet": "cli.paragraphs",
     "learn.companion.source": "learn.rules.find_code_and_tests",
     "learn.companion.step_command": "learn.rules.step_command",
-    "learn.companion.step_lists": "learn.rules.write_test_lists",
+    "learn.companion.step_lists": "learn.rules.former_test_lists",
     "learn.companion.step_words": "learn.rules.pdb_commands",
     "learn.companion.tried": "learn.your_raft.report_what_was_tried",
     "learn.companion.verdict_text": "learn.your_raft.report_broken_rule",

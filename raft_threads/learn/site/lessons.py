@@ -30,7 +30,7 @@ LESSONS = {
         Bet(
             "figure-4",
             1,
-            "S1 was cut off, and its term has grown. Now it comes back. What does S3 do, the leader?",
+            "S1 was disconnected, and its term has grown. Now it comes back. What does the leader, S3, do?",
             ("It steps down", "It goes on leading, and S1 follows"),
             0,
             "A newer term always wins, even over a healthy leader. So no server needs a clock to tell what is old.",
@@ -44,7 +44,7 @@ LESSONS = {
             "Two candidates have split the votes, and neither has a majority. What ends the tie?",
             ("The longer log wins", "Chance: one of them tries again sooner"),
             1,
-            "Each server waits for another random time. The first one to try again finds the others still waiting.",
+            "Each server picks a new random timeout. The first one to try again finds the others still waiting.",
         ),
     ),
     "5.3-log-replication": Lesson(
@@ -79,7 +79,7 @@ LESSONS = {
             "n2 has crashed, and now it restarts. What does it still know?",
             ("Its term, its vote and its log", "Also which entries are committed"),
             0,
-            "Only these three are on disk before a server answers. What is committed, it learns from the next leader.",
+            "Only these three are on disk before a server answers. The leader will tell it what is committed.",
         ),
     ),
     "5.6-timing": Lesson(
@@ -120,7 +120,7 @@ LESSONS = {
         Bet(
             "exactly-once",
             0,
-            "A client adds 1 three times. Two answers get lost, so it sends these commands again. What is the sum?",
+            "A client adds 1 three times. Two replies get lost, so it sends these commands again. What is the sum?",
             ("3", "5"),
             1,
             "The servers had executed the two commands already. In a session, each command has a number, and the sum "
@@ -132,8 +132,8 @@ LESSONS = {
         Bet(
             "pre-vote",
             1,
-            "Once more, a server was cut off and comes back. But now it asks first whether it would win. Does its "
-            "return depose the leader?",
+            "Once more, a server was disconnected and comes back. But now it asks first whether it would win. Does "
+            "its return depose the leader?",
             ("Yes, as before", "No"),
             1,
             "All others hear from the leader, so none would vote for it. Its term has not grown, and it follows.",
@@ -154,6 +154,11 @@ CUTS = {
     "F2.AllServers.2": Cut("The line that ends an old leader", "\n        become_follower(state)"),
     "F2.RequestVote.2.1": Cut(
         "One line keeps two leaders apart", "state.voted_for is None or state.voted_for == candidate_id", "True"
+    ),
+    "F2.RequestVote.2.2": Cut(
+        "The vote that protects committed entries",
+        "(last_log_term, last_log_index) >= (log.last_term, log.last_index)",
+        "True",
     ),
     "F2.AppendEntries.2": Cut(
         "The check that keeps logs alike",

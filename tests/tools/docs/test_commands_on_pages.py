@@ -56,6 +56,8 @@ def understood(command: Sequence[str]) -> bool:
         return True
     if first == "run_demo.py":
         return demo_understands([word for word in rest if word != "[SCENARIO]"])
+    if first.startswith("tests/helpers/"):
+        return (ROOT / first).is_file() and not rest
     module, *arguments = rest
     if module == "pdb":
         while arguments[0] == "-c":  # and what to type at the first prompt
@@ -68,7 +70,6 @@ def understood(command: Sequence[str]) -> bool:
     return importlib.util.find_spec(module) is not None and (module, arguments) in [
         ("venv", [".venv"]),
         ("raft_threads.learn.rules.write_rules_page", []),
-        ("raft_threads.learn.rules.write_test_lists", []),
         ("raft_threads.first_server", []),
         ("raft_threads.learn.companion.rules_page", []),  # its name in a release
     ]

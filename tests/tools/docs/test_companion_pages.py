@@ -1,16 +1,12 @@
-"""The companion in docs/ is right: its order, breakpoints, rules to break, figures, and the answers to questions."""
+"""The chapters in docs/companion are right: their order, breakpoints, rules to break, figures and questions."""
 
 from __future__ import annotations
 
 import re
-import sys
-from code import InteractiveConsole
-from contextlib import redirect_stdout
-from io import StringIO
-from typing import Any
+from importlib import import_module
 
 import pytest
-from pages import README, ROOT, Answer, Page, Stop
+from pages import README, ROOT, Page, Stop
 from played_figures import watching
 
 from raft_threads.__main__ import main_of_demo
@@ -20,12 +16,12 @@ from raft_threads.learn.rules import RULES, resolve, story_player
 from raft_threads.learn.site.lessons import LESSONS
 
 CHAPTERS = [Page(path) for path in sorted((ROOT / "docs" / "companion").glob("*.md"))]
-ANSWERS = [pytest.param(each, id=f"{page.name}-{n}") for page in CHAPTERS for n, each in enumerate(page.answers(), 1)]
+OF_THE_PAPER = [page for page in CHAPTERS if page.path.stem in LESSONS]
 STOPS = [pytest.param(each, id=page.name) for page in CHAPTERS for each in page.stops()]
 
 
 def test_the_pages_follow_one_another_as_the_readme_says() -> None:
-    """Each leads to the one before it, to the README's table, and to the next."""
+    """Each links to the one before it, to the README's table, and to the next."""
     order = re.findall(r"^\| \[[^]]+\]\(docs/companion/([^)]+)\)", README.text, re.MULTILINE)
     assert sorted(order) == [page.path.name for page in CHAPTERS]
     for before, name, after in zip(["", *order], order, [*order[1:], ""]):
@@ -34,9 +30,15 @@ def test_the_pages_follow_one_another_as_the_readme_says() -> None:
         assert re.findall(r"\]\(([^)]+)\)", line) == [each for each in (before, index, after) if each], name
 
 
-def test_every_chapter_opens_with_the_question_that_the_site_asks() -> None:
-    for page in CHAPTERS:
-        assert page.text.splitlines()[4] == LESSONS[page.path.stem].asks
+def test_links_to_the_headings_of_earlier_releases_still_work() -> None:
+    for page in OF_THE_PAPER:
+        assert {"the-code", "do", "the-tests", "questions", "left-open"} <= page.anchors(), page.name
+    assert {"fig-16-measured", "what-differs-and-why"} <= Page(ROOT / "docs/companion/5.6-timing.md").anchors()
+
+
+def test_a_program_can_still_make_the_tables_of_tests_that_chapters_had() -> None:
+    with_list = import_module("raft_threads.learn.companion.step_lists").with_list
+    assert re.search(r"(?s)^## The tests.*step F2.Leaders.4.*## Questions", with_list("5.4-safety", "## Questions\n"))
 
 
 # Breakpoints
@@ -51,60 +53,36 @@ def test_the_breakpoint_is_reached_by_the_run(stop: Stop) -> None:
     assert reached
 
 
-# Questions
+# Text
 
 
-@pytest.mark.parametrize("answer", ANSWERS)
-def test_the_answer_is_what_python_says(answer: Answer, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Typed line by line, as at a prompt: so a blank line ends each block, and none is within one."""
-    printed = StringIO()
-    monkeypatch.setattr(sys, "displayhook", lambda value: None)  # a prompt also shows what calls return
-    with redirect_stdout(printed):
-        console = Console()
-        for line in [*answer.code.splitlines(), ""]:
-            unfinished = console.push(line)
-    assert not unfinished
-    assert printed.getvalue() == answer.output
+@pytest.mark.parametrize("page", OF_THE_PAPER, ids=lambda page: page.path.stem)
+def test_a_chapter_shows_code_says_where_to_stop_and_answers_three_questions(page: Page) -> None:
+    assert "<!-- code: " in page.text and page.stops()
+    assert re.findall(r"^\*\*(\d)\. .*?\?\*\*\n\n<details>", page.text, re.DOTALL | re.MULTILINE) == ["1", "2", "3"]
 
 
-class Console(InteractiveConsole):
-    """Python's prompt, at which a mistake is a mistake of the page."""
-
-    def showtraceback(self) -> None:
-        """Raise what was raised, instead of showing it."""
-        raise
-
-    def showsyntaxerror(self, *details: Any, **more: Any) -> None:
-        """Raise what was raised, instead of showing it."""
-        raise
+@pytest.mark.parametrize("page", OF_THE_PAPER, ids=lambda page: page.path.stem)
+def test_a_chapter_names_the_property_that_is_violated_without_a_rule(page: Page) -> None:
+    """In the rest of the paragraph that suggests `run_demo.py break`."""
+    suggested = re.findall(r"run_demo\.py break (\S+)`(?=(.*?)\n\n)", page.text, re.DOTALL)
+    assert suggested
+    for rule, rest in suggested:
+        assert f"{RULES[rule].loses} is violated" in " ".join(rest.split()), rule
 
 
-def test_every_chapter_asks_questions_and_says_where_to_stop() -> None:
-    for page in CHAPTERS:
-        assert 2 <= len(page.answers()) <= 3 and page.stops(), page.name
-        assert {"the-code", "left-open", "do", "questions"} <= page.anchors(), page.name
-
-
-def test_every_chapter_has_a_rule_to_break_and_says_what_is_lost_without_it() -> None:
-    """Word for word as `run_demo.py break` does, behind a few words of its own."""
-    for page in CHAPTERS:
-        ((said, rule),) = re.findall(
-            r"^(Break it(?:.+\n)+)\n```\npython3 run_demo\.py break (\S+)\n```$", page.text, re.MULTILINE
-        )
-        does = RULES[rule].does
-        expected = f"{does[0].lower()}{does[1:]} **{RULES[rule].loses}** is lost."
-        assert " ".join(said.split()).endswith(expected), page.name
+def test_no_chapter_has_a_function_that_is_copied_by_hand() -> None:
+    """It would go stale. A comment before the box includes it from the source."""
+    assert [page.name for page in CHAPTERS if re.search(r"(?<!-->)\n```python\ndef ", page.text)] == []
 
 
 def test_every_chapter_plays_the_figures_that_it_names_to_read() -> None:
     """Those that can be played: Fig. 2 is the rule book, Fig. 3 is checked everywhere."""
-    for page in CHAPTERS:
-        (read,) = re.findall(r"^\*\*Read\*\*(?:.+\n)+", page.text, re.MULTILINE)
-        named = [
-            f"figure-{n}" for figures in re.findall(r"Fig\. ([\d, and]+)", read) for n in re.findall(r"\d+", figures)
-        ]
-        played = re.findall(r"^python3 run_demo\.py (figure-\d+)", page.text, re.MULTILINE)
-        assert played == [name for name in named if name in FIGURES or name == "figure-16"], page.name
+    for page in OF_THE_PAPER:
+        read = page.text.split("\n\n")[2]
+        numbers = re.findall(r"\d+", " ".join(re.findall(r"Figures? ([\d, and]+)", read)))
+        named = {f"figure-{number}" for number in numbers} & {*FIGURES, "figure-16"}
+        assert named <= set(re.findall(r"python3 run_demo\.py (figure-\d+)", page.text)), page.name
 
 
 def test_every_choice_says_what_the_paper_says_what_we_do_what_others_do_and_what_follows() -> None:

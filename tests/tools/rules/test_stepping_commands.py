@@ -9,10 +9,9 @@ from processes import ROOT
 from terminals import Terminal
 
 from raft_threads import election
-from raft_threads.learn.rules import RULES, step_command
+from raft_threads.learn.rules import step_command
 from raft_threads.learn.rules.find_code_and_tests import place_of
 from raft_threads.learn.rules.pdb_commands import changes_something
-from raft_threads.learn.rules.write_test_lists import with_list
 from raft_threads.state import Role
 
 
@@ -77,20 +76,3 @@ def test_an_error_amid_a_rule_is_reported_and_not_its_consequences(simulated, mo
 
     with pytest.raises(ValueError, match="amid the rule"):
         simulated(5).elect("n1")
-
-
-@pytest.mark.parametrize("page", sorted((ROOT / "docs" / "companion").glob("*.md")), ids=lambda page: page.stem)
-def test_a_companions_page_lists_the_tests_of_its_rules(page):
-    """If this fails: python3 -m raft_threads.learn.rules.write_test_lists"""
-    text = page.read_text(encoding="utf-8")
-
-    assert with_list(page.stem, text) == text
-
-
-def test_every_rule_is_in_a_list():
-    pages = "".join(page.read_text(encoding="utf-8") for page in (ROOT / "docs" / "companion").glob("*.md"))
-
-    listed = [
-        rule for line in re.findall(r"^\|.*run_demo\.py step (.*)\|$", pages, re.MULTILINE) for rule in line.split()
-    ]
-    assert sorted(rule.strip("`,") for rule in listed) == sorted(RULES)

@@ -19,7 +19,7 @@ from urllib.parse import unquote
 import pytest
 from chromium import Browser
 from commands_in_process import Say
-from pages import ROOT
+from pages import ROOT, Page
 from web_site import HAS_PYODIDE, served
 
 from raft_threads.learn.lab.web import LocalServer
@@ -141,6 +141,21 @@ def test_each_page_can_be_found_and_read_without_javascript(site: Path) -> None:
         assert len({re.findall(pattern, text)[0] for text in texts}) == len(pages)
     safety = texts[1 + list(LESSONS).index("5.4-safety")]
     assert "S1 must not commit it, since its term is not 4" in safety and "state.log.term_at(n)" in safety
+
+
+@pytest.mark.parametrize("name", LESSONS)
+def test_a_chapter_is_on_the_site_whole_with_its_live_clusters(site: Path, name: str) -> None:
+    chapter, page = Page(ROOT / f"docs/companion/{name}.md"), (site / f"section/{name}.html").read_text("utf-8")
+    ids = re.findall(r' id="([^"]+)"', page)
+    assert len(chapter.anchors() - set(ids)) == 1 and len(ids) == len(set(ids))  # all but the title
+    assert all(box in unescape(page) for _, box in chapter.boxes)
+    assert LESSONS[name].bet.run in ids and "data-rule" in page
+
+
+def test_a_run_follows_the_paragraph_that_suggests_it(site: Path) -> None:
+    page = (site / "section/5.4-safety.html").read_text(encoding="utf-8")
+    order = ["run_demo.py figure-9", 'id="figure-9" open', 'id="F2.RequestVote.2.2">', '<h2 id="what-a-leader-may']
+    assert sorted(order, key=page.index) == order
 
 
 def test_the_part_of_a_rule_that_is_cut_out_is_there() -> None:

@@ -29,8 +29,8 @@ ONE_VOTE = "F2.RequestVote.2.1"
 HEAD = "def has_not_voted_for_another(state: State, candidate_id: str) -> bool:\n    "
 # What a reader may write in the place of the rule, and what the page says.
 WRITTEN = {
-    "return state.voted_for != 'nobody'": "Election Safety is lost.",
-    "return False": "No property of Figure 3 is lost here. But no leader is elected.",
+    "return state.voted_for != 'nobody'": "Election Safety is violated.",
+    "return False": "No property of Figure 3 is violated here. But no leader is elected.",
     "return state.voted is None": "Line 2: AttributeError: 'State' object has no attribute 'voted'",
     "return state.voted_for in (None, candidate_id)": "Nothing is lost, and the cluster works.",
 }
@@ -231,7 +231,7 @@ class TestInABrowser:
         editor = "document.querySelector('.editor')"
         assert page.ask(f"{editor}.scrollWidth - {editor}.clientWidth") == 0
         press(page, "Leave the rule out")
-        assert verdict(page) == "Election Safety is lost."
+        assert verdict(page) == "Election Safety is violated."
         write(page, f"{HEAD}return False")
         press(page, "Run it")
         assert verdict(page) == "This browser can’t run your code."

@@ -77,7 +77,7 @@ export class RuleCard {
     if (!answer || !(await this.isPlayed({ run: {}, acts: [], whole: true, ...answer }, turn))) return;
     const loss = lossIn(answer);
     if (loss) this.tell(...this.words(loss));
-    else if (answer.trouble) this.tell("wrong", `No property of Figure 3 is lost here. But ${answer.trouble}.`, "A cluster that does nothing is safe, and useless.");
+    else if (answer.trouble) this.tell("wrong", `No property of Figure 3 is violated here. But ${answer.trouble}.`, "A cluster that does nothing is safe, and useless.");
     else this.tell("fine", "Nothing is lost, and the cluster works.", "An election, a write, a crash, and another election went well. The project’s tests know more cases: “Test it”.");
   }
 
@@ -135,7 +135,7 @@ export class RuleCard {
   words({ lost_property: property, how, why }, isStruck) {
     const lines = how?.length ? how : [why];
     const does = isStruck ? `Without the rule: ${this.card.does} ` : "";
-    return ["lost", `${property} is lost.`, does + this.card.properties[property], html("ol", {}, lines.map((line) => html("li", {}, line)))];
+    return ["lost", `${property} is violated.`, does + this.card.properties[property], html("ol", {}, lines.map((line) => html("li", {}, line)))];
   }
 
   tellProgress(stage, share) {

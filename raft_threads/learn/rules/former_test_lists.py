@@ -1,6 +1,6 @@
-"""Lists the tests of rules in docs/companion: `python -m raft_threads.learn.rules.write_test_lists`.
+"""Makes the tables of tests that the chapters had in earlier releases. `rule ID` prints a rule's tests now.
 
-Each is a sentence, with the command that steps through the rule in this test.
+Nothing in the project uses this module. It is here only for programs that import it, so running it changes no page.
 """
 
 from __future__ import annotations
@@ -64,8 +64,3 @@ def sentence_of(test: str) -> str:
     says = " ".join((ast.get_docstring(function) or "").partition("\n\n")[0].split())
     says = re.sub(rf"^{_PLACE}(?:[,;]? (?:and )?{_PLACE})*(?:, [A-Z][\w ,-]+)?[:.] ", "", says)
     return says if says[:1].isupper() else f"{name[len('test_') :].replace('_', ' ').capitalize()}."
-
-
-if __name__ == "__main__":
-    for path in sorted((ROOT / "docs" / "companion").glob("*.md")):
-        write(path)
