@@ -208,6 +208,8 @@ FORMER_CONTENTS = {
     "events.*": "server.events.events.*",
     "first_server.HEARTBEAT_INTERVAL": "first_server.TIMING.heartbeat_interval",
     "garbage.spare_what_lives_long": "server.system.garbage.freeze_survivors",
+    "learn.exercises.rule_or_module.run_tests.INSTALL": "learn.rules.find_pytest.INSTALL",
+    "learn.site.pages.READING": "cli.former_names.READING",
     "network.rpc_server.Conversation": "server.network.rpc_server.ConnectionHandler",
     "proposals.*": "server.network.client_messages.*",
     "proposals.CommandFailed": "server.network.client_messages.NotExecuted",
@@ -225,6 +227,9 @@ FORMER_CONTENTS = {
     "storage.*": "server.storage.interface.*",
     "transfer.is_to_stand": "extensions.should_start_election",
 }
+
+# What releases offered, and nothing of today uses.
+READING = ("Questions", "The code", "Fig. 16, measured", "Left open")
 
 
 def write(write_as_it_is: Callable[[str], int], text: str) -> int:
@@ -313,6 +318,8 @@ class Finder:
     def get_code(self, name: str) -> Any:
         """Return the code of the module `name`, for `python -m`."""
         spec: Any = find_spec(str(successor_of(name)))
+        if spec.submodule_search_locations is not None:
+            spec = find_spec(f"{spec.name}.__main__")
         return spec.loader.get_code(spec.name)
 
 

@@ -52,7 +52,7 @@ def for_this_place(text: str) -> str:
     if not is_project():
         for there, here in COMMANDS:
             text = re.sub(there, here, text)
-        text = re.sub(r"(?<![\w/\\-])docs/(?=[\w-]+\.(md|py)\b|companion/)", lambda _: page(""), text)
+    text = re.sub(r"(?<![\w/\\-])docs/(?=[\w-]+\.(md|py)\b|companion/)", lambda _: page(""), text)
     for there, here in NAMED_HERE.items():
         text = re.sub(rf"(?<![\w./\\-]){re.escape(there)}(?!\S)", lambda _: here, text)
     return text

@@ -1,4 +1,4 @@
 """Whole clusters (§5): what a scenario can do with them, and those on real sockets, as threads or as processes.
 
-It may import the paper, `server`, `checks` and `diagrams`. Read `cluster.py` first, then `local_cluster.py`.
+It may import `checks` and `diagrams`. Read `cluster.py` first, then `local_cluster.py`.
 """

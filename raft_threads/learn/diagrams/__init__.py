@@ -1,4 +1,4 @@
 """Pictures of a run: logs as in Fig. 6, and space-time diagrams with all messages (§5).
 
-It may import the paper, `server` and `checks`. Read `run.py` first, then `space_time.py`, then `text.py` or `svg.py`.
+It may import `checks`. Read `run.py` first, then `space_time.py`, then `text.py` or `svg.py`.
 """

@@ -1,1 +1,4 @@
-"""Exercises: write the function of a rule, or a whole module of rules, yourself (§5 to §8; docs/exercises.md)."""
+"""Exercises: write one rule, a whole module of rules, or all of §5 yourself (docs/exercises.md).
+
+It may import the folders of `learn` up to `quiz`. Read `command.py` first: it chooses the subfolder.
+"""

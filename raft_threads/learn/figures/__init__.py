@@ -1,4 +1,4 @@
-"""The paper's figures: each played in the simulator up to the situation that it shows, and drawn from there."""
+"""The paper's figures, played in the simulator. It may import `learn` up to `rules`. Read `figure.py` first."""
 
 from importlib import import_module
 

@@ -1,1 +1,4 @@
-"""A quiz in the manner of the paper's user study (§9.1). Every answer is worked out by running the rules."""
+"""A quiz like that of the paper's user study (§9.1). The rules work out every answer.
+
+It may import the folders of `learn` up to `figures`. Read `question.py` first, then a `questions_on_` file.
+"""

@@ -1,7 +1,7 @@
-"""The rule book: each rule of the paper, and what is lost without it, in one record.
+"""The rule book: each rule of the paper in one record; and the commands `rule`, `break`, `step` and `figure-2`.
 
-Read `rule.py` first, then the part of the paper that you want: in each of these files a rule's record comes after the
-schedule that shows the damage, and decorates the function that leaves the rule out.
+It may import the folders of `learn` up to `bench`. Read `rule.py` first, then a part of the paper in `book/`: there, a
+rule's record follows the schedule that shows the damage, and decorates the function that leaves the rule out.
 """
 
 from __future__ import annotations
