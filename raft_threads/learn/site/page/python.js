@@ -9,7 +9,7 @@ const NO_WORKER = "The browser can’t load page/worker.js. Check the network, a
 const here = { stage: "Suspending" in WebAssembly ? "asleep" : "absent", share: 0, silence: 0, count: 0 };
 const [questions, listeners] = [new Map(), new Set()];
 
-export const BROWSERS = "Chrome, Edge, and Firefox from version 153 on";
+export const BROWSERS = "Chrome, Edge, Safari from version 27 on, and Firefox from version 153 on";
 
 // "absent" here for good; "asleep" until it is needed, "loading", "ready"; "failed" until it is needed again.
 export const stage = () => here.stage;
