@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import json
 import re
 from pathlib import Path
 from typing import Any
 
 from raft_threads.cli.hints import for_this_place
+from raft_threads.learn.lab.embedding import json_for_script
 
 PAGE = Path(__file__).parent / "page"
 FILES = {path.name: path for path in sorted(PAGE.iterdir())}
@@ -32,8 +32,7 @@ def page_as_one_file(recording: Any) -> str:
     Browsers load no modules from files, so the script is one text, without imports.
     """
     script = "\n".join(re.sub(r"^(import .*;\n|export )", "", read(name), flags=re.MULTILINE) for name in MODULES)
-    # Inside of a script element, only "</" has a meaning of its own.
-    data = json.dumps(recording, separators=(",", ":")).replace("</", "<\\/")
+    data = json_for_script(recording)
     page = read("index.html")
     for link, text in (
         *((f'<link rel="stylesheet" href="{name}">', f"<style>\n{read(name)}</style>") for name in STYLES),

@@ -469,6 +469,15 @@ def test_a_saved_page_plays_without_a_server_and_without_storage(
     assert page.ask("document.querySelector('header a').href") == "https://raft.test/"
 
 
+def test_markup_in_a_run_does_not_empty_a_saved_page(page: Browser, tmp_path: Path) -> None:
+    """After this text, a browser takes the end tag of a script for a part of the script."""
+    lines, saved = tmp_path / "all.txt", tmp_path / "run.html"
+    lines.write_text(json.dumps({"server": "n1", "term": 1, "log": [[1, "<!--<script>"]]}))
+    assert main(["--save", str(saved), "trace", str(lines)]) == 0
+    page.open(saved.as_uri())
+    page.until("document.querySelectorAll('[data-server]').length == 1")
+
+
 def test_a_log_that_begins_with_entry_0_is_drawn_whole(page: Browser, tmp_path: Path) -> None:
     """Many programs count so."""
     lines, saved = tmp_path / "all.txt", tmp_path / "run.html"

@@ -288,3 +288,12 @@ def test_a_page_gives_up_a_download_that_stalls(site: Path, browser: Browser) ->
         browser.ask("""var Worker = class { terminate() {} }, real = setInterval, setInterval = act => real(act, 1);
           import('./python.js').then(module => (self.python = module).start())""")
         browser.until("python.failure()?.[1].startsWith('Nothing has arrived')")
+
+
+def test_markup_in_data_and_in_addresses_stays_text() -> None:
+    pytest.importorskip("markdown_it")
+    from raft_threads.learn.site.pages import Pages, data
+
+    assert data("card", "<!--<script>").count("<") == 2
+    pages = Pages("https://raft.test/<marquee>/", 'https://"><marquee>/', {})
+    assert "<marquee" not in pages.framed("index.html", pages.front())
