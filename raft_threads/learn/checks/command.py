@@ -10,13 +10,17 @@ import argparse
 import math
 import sys
 import time
+from contextlib import nullcontext
 from typing import Any
 
 from raft_threads.cli.commands import Parsed
+from raft_threads.learn.checks.exit_codes import exit_code_of
 from raft_threads.learn.checks.histories import READ, BadHistory, Operation, is_failed_cas
 from raft_threads.learn.checks.history_files import read_history
 from raft_threads.learn.checks.linearizability import Verdict, check, describe, name_of
 from raft_threads.server.events.sentences import counted
+from raft_threads.server.system.streams import printable
+from raft_threads.server.system.text_files import LineTooLong, whole_content
 
 LINEARIZABLE, NOT_LINEARIZABLE, NOT_A_HISTORY, UNDECIDED = 0, 1, 2, 3
 
@@ -64,6 +68,11 @@ def parse_timeout(text: str) -> float:
 
 def run_check_history(arguments: argparse.Namespace) -> int:
     """Check a history, print the result, and return the exit code."""
+    return exit_code_of("raft-threads check-history", lambda: check_file(arguments))
+
+
+def check_file(arguments: argparse.Namespace) -> int:
+    """Check the history in the file that `arguments` name."""
     try:
         history = read_history(content_of(arguments.file))
         operations = history.operations()
@@ -71,7 +80,7 @@ def run_check_history(arguments: argparse.Namespace) -> int:
             raise BadHistory("nothing to judge: it has no answers")
     except (OSError, BadHistory) as error:
         what = error.strerror if isinstance(error, OSError) and error.strerror else error
-        print(f"raft-threads check-history: {arguments.file}: {what}", file=sys.stderr)
+        print(printable(f"raft-threads check-history: {arguments.file}: {what}"), file=sys.stderr)
         return NOT_A_HISTORY
     if arguments.ignore_failed_cas:
         operations = [operation for operation in operations if not is_failed_cas(operation)]
@@ -103,11 +112,12 @@ def notes(verdict: Verdict) -> list[str]:
 
 
 def content_of(name: str) -> bytes:
-    """Return the content of the file `name`, or of standard input for `-`. Raises OSError."""
-    if name == "-":
-        return sys.stdin.buffer.read()
-    with open(name, "rb") as file:
-        return file.read()
+    """Return the content of the file `name`, or of standard input for `-`. Raises OSError and BadHistory."""
+    try:
+        with nullcontext(sys.stdin.buffer) if name == "-" else open(name, "rb") as file:
+            return whole_content(file)
+    except LineTooLong as error:
+        raise BadHistory(f"line {error.number}: {error}") from error
 
 
 def summary(verdict: Verdict, operations: list[Operation]) -> str:

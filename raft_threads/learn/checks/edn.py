@@ -1,19 +1,24 @@
 """Reads EDN, the notation of Clojure's data, as far as Jepsen writes it in its histories.
 
 Keywords and symbols become text: `:read` is "read". Lists, vectors and sets become lists. Tags such as
-`#jepsen.history.Op` are skipped.
+`#jepsen.history.Op` are skipped, and so is a value after `#_`.
 """
 
 from __future__ import annotations
 
 import json
+import math
 import re
 from typing import Any
 
-# Spaces, commas and comments; then text, a bracket, or a word.
-_TOKEN = re.compile(r"""(?:[\s,]|;[^\n]*)*("(?:[^"\\]|\\.)*"|\#?\{|[\[\](){}]|[^\s,;"\[\](){}]+)""", re.DOTALL)
+# Spaces, commas and comments.
+_SPACE = re.compile(r"[\s,]*(?:;[^\n]*[\s,]*)*")
+# Text, a bracket, `#_`, or a word. A character such as `\]` is a word, too.
+_TOKEN = re.compile(
+    r""""[^"\\]*(?:\\.[^"\\]*)*"|\#?\{|\#_|[\[\](){}]|(?:\\.|[^\s,;"\[\](){}])[^\s,;"\[\](){}]*""", re.S
+)
 _CLOSING = {"[": "]", "(": ")", "{": "}", "#{": "}"}
-_WORDS = {"nil": None, "true": True, "false": False}
+_WORDS = {"nil": None, "true": True, "false": False, "##Inf": math.inf, "##-Inf": -math.inf, "##NaN": math.nan}
 
 
 def read_value(text: str, start: int) -> tuple[Any, int]:
@@ -21,7 +26,7 @@ def read_value(text: str, start: int) -> tuple[Any, int]:
     token, end = _next_token(text, start)
     if token in _CLOSING:
         return _read_items(text, end, token)
-    if token.startswith("#"):
+    if token.startswith("#") and not token.startswith(("##", "#'")):
         return read_value(text, end)
     if token.startswith('"'):
         return json.loads(token, strict=False), end
@@ -45,11 +50,18 @@ def _read_items(text: str, end: int, opening: str) -> tuple[Any, int]:
     return {str(key): value for key, value in zip(items[::2], items[1::2])}, after
 
 
+def end_of_space(text: str, start: int) -> int:
+    """Return where the spaces, commas and comments end that begin at `start`."""
+    match = _SPACE.match(text, start)
+    return match.end() if match else start
+
+
 def _next_token(text: str, start: int) -> tuple[str, int]:
-    match = _TOKEN.match(text, start)
-    if match is None:
-        raise ValueError("it ends too early")
-    return match[1], match.end()
+    while match := _TOKEN.match(text, end_of_space(text, start)):
+        if match[0] != "#_":
+            return match[0], match.end()
+        _, start = read_value(text, match.end())
+    raise ValueError("it ends too early")
 
 
 def _word(token: str) -> Any:

@@ -7,25 +7,25 @@ from __future__ import annotations
 
 import json
 import re
+import sys
 from collections.abc import Iterator
 from typing import Any, Callable
 
 from raft_threads.learn.checks import edn
-from raft_threads.learn.checks.histories import BadHistory, History
+from raft_threads.learn.checks.histories import NAMES, BadHistory, History
 from raft_threads.server.system.text_files import encoding_of
 
 NANOSECONDS = 1e9
-# Spaces, commas between values, and comments of EDN.
-_BETWEEN = re.compile(r"(?:[\s,]|;[^\n]*)*")
 _MAP_OF_EDN = re.compile(r"[\[(]?\s*(?:#[\w.]+\s*)?\{\s*:")
-# A line of Jepsen's history.txt or jepsen.log: process, type, operation and value.
-_LINE_OF_JEPSEN = re.compile(r"(\S+)\s+:(invoke|ok|fail|info)\s+:(\S+)\s+(\S.*)")
+# A line of Jepsen's history.txt or jepsen.log: process, type, operation and value. It begins with a whole word:
+# otherwise the search would start again at each letter of a long word, and take quadratic time.
+_LINE_OF_JEPSEN = re.compile(r"(?<!\S)(\S+)\s+:(invoke|ok|fail|info)\s+:(\S+)\s+(\S.*)")
 
 
 def read_history(content: bytes) -> History:
     """Return the history in a file that has this `content`. Raises BadHistory."""
     text = _decode(content)
-    begin = _end_of_space(text, 0)
+    begin = edn.end_of_space(text, 0)
     if _MAP_OF_EDN.match(text, begin):
         return _history_of([(line, _from_jepsen(event)) for line, event in _values(text, edn.read_value, "EDN")])
     if text[begin : begin + 1] not in ("{", "[") and _LINE_OF_JEPSEN.search(text):
@@ -55,16 +55,11 @@ def _decode(content: bytes) -> str:
     return text.replace("\r\n", "\n").replace("\r", "\n")
 
 
-def _end_of_space(text: str, start: int) -> int:
-    match = _BETWEEN.match(text, start)
-    return match.end() if match else start
-
-
 def _values(text: str, read: Callable[[str, int], tuple[Any, int]], notation: str) -> Iterator[tuple[int, Any]]:
     """Yield the values in `text`, which may stand in brackets, and the line where each begins."""
-    at, line, counted = _end_of_space(text, 0), 1, 0
+    at, line, counted = edn.end_of_space(text, 0), 1, 0
     closing = {"[": "]", "(": ")"}.get(text[at], "")
-    at = _end_of_space(text, at + len(closing))
+    at = edn.end_of_space(text, at + len(closing))
     while text[at : at + 1] != closing:
         line, counted = line + text.count("\n", counted, at), at
         if at == len(text):
@@ -74,8 +69,8 @@ def _values(text: str, read: Callable[[str, int], tuple[Any, int]], notation: st
         except (ValueError, IndexError, RecursionError) as error:
             raise BadHistory(f"line {line}: not {notation} that can be read: {error}") from error
         yield line, value
-        at = _end_of_space(text, at)
-    if _end_of_space(text, at + 1) < len(text):
+        at = edn.end_of_space(text, at)
+    if edn.end_of_space(text, at + 1) < len(text):
         raise BadHistory(f"line {text.count(chr(10), 0, at) + 1}: there is more after the closing {closing}")
 
 
@@ -83,10 +78,16 @@ def _lines_of_jepsen(text: str) -> Iterator[tuple[int, Any]]:
     """Yield the events in the lines that tell of one. A log has others, too."""
     for number, line in enumerate(text.split("\n"), 1):
         match = _LINE_OF_JEPSEN.search(line)
-        if match:
-            process, type, f, value = match.groups()
+        if match is None:
+            continue
+        process, type, f, value = match.groups()
+        if process == ":nemesis" and f not in NAMES:
+            continue  # its value can be any object of Clojure or Java
+        try:
             process, value = edn.read_value(process, 0)[0], edn.read_value(value, 0)[0]
-            yield number, _from_jepsen({"process": process, "type": type, "f": f, "value": value})
+        except (ValueError, RecursionError) as error:
+            raise BadHistory(f"line {number}: not EDN that can be read: {error}") from error
+        yield number, _from_jepsen({"process": process, "type": type, "f": f, "value": value})
 
 
 def _from_jepsen(event: Any) -> Any:
@@ -94,7 +95,7 @@ def _from_jepsen(event: Any) -> Any:
     if not isinstance(event, dict):
         return event
     event, value = dict(event), event.get("value")
-    if isinstance(event.get("time"), int):
+    if isinstance(event.get("time"), int) and abs(event["time"]) < sys.float_info.max:
         event["time"] /= NANOSECONDS
     if isinstance(value, list) and len(value) == 2 and (event.get("f") != "cas" or isinstance(value[1], list)):
         event["key"], event["value"] = value

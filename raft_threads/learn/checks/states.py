@@ -19,12 +19,16 @@ class Entry:
     `what` is the command, None if it isn't known. `sets` are those of the latest configuration up to here (§6).
     """
 
-    __slots__ = ("after", "before", "index", "sets", "term", "what")
+    __slots__ = ("after", "before", "index", "jump", "sets", "term", "what")
 
     def __init__(self, index: int = 0, term: int = 0, before: Optional[Entry] = None, what: Any = None) -> None:
         self.index, self.term, self.before, self.what = index, term, before, what
         self.sets: Optional[Sets] = None if before is None else before.sets
         self.after: tuple[Entry, ...] = ()
+        # An earlier entry, 1, 3, 7, 15, ... places back. Two equal jumps combine, so `at` needs about log(n) steps.
+        self.jump: Entry = before or self
+        if before is not None and before.index - before.jump.index == before.jump.index - before.jump.jump.index:
+            self.jump = before.jump.jump
 
     def __repr__(self) -> str:
         return f"<entry {self.index} of term {self.term}>"
@@ -42,8 +46,15 @@ class Entry:
         """Return the entry at `index` of the log that ends here; None if there is none, or it isn't known."""
         entry: Optional[Entry] = self
         while entry is not None and entry.index > index:
-            entry = entry.before
+            entry = entry.jump if index <= entry.jump.index < entry.index else entry.before
         return entry if entry is not None and entry.index == index else None
+
+    def origin(self) -> Entry:
+        """Return what stands before the first entry that is known."""
+        entry = self
+        while entry.before is not None:
+            entry = entry.jump
+        return entry
 
     def since(self, index: int) -> list[Entry]:
         """Return the entries after `index`."""

@@ -18,7 +18,7 @@ from raft_threads.learn.diagrams.space_time import SpaceTime, Window, draw_up
 from raft_threads.learn.diagrams.svg import draw_svg
 from raft_threads.learn.diagrams.text import draw_text
 from raft_threads.server.events.trace import BadTrace, read_trace
-from raft_threads.server.system.streams import complaint_about
+from raft_threads.server.system.streams import complaint_about, printable
 
 DONE, FAILED = 0, 1
 
@@ -79,7 +79,7 @@ def run_diagram_command(arguments: argparse.Namespace) -> int:
         return DONE
     except (BadTrace, NothingToDraw, OSError) as error:
         complaint = complaint_about(error) if isinstance(error, OSError) else str(error)
-        print(f"raft-threads diagram: {complaint}", file=sys.stderr)
+        print(f"raft-threads diagram: {printable(complaint)}", file=sys.stderr)
         return FAILED
 
 

@@ -21,7 +21,7 @@ from raft_threads.learn.lab.settings import BadQuestion, Settings, settings_of_s
 from raft_threads.learn.lab.web import PageServer, open_in_browser, serving
 from raft_threads.learn.your_raft.read_printed_lines import BadLines
 from raft_threads.server.events.trace import BadTrace
-from raft_threads.server.system.streams import complaint_about
+from raft_threads.server.system.streams import complaint_about, printable
 
 # How long a cluster of its own runs for a page that is saved (microseconds).
 SAVED_TIME = 3_000_000
@@ -34,9 +34,9 @@ def main(argv: list[str]) -> int:
     try:
         settings, trace = begin_with(arguments)
     except (BadQuestion, BadLines, BadTrace) as error:
-        parser.error(str(error))
+        parser.error(printable(str(error)))
     except OSError as error:
-        parser.error(complaint_about(error))
+        parser.error(printable(complaint_about(error)))
     if arguments.save is not None:
         refuse_unwritable(parser, "--save", arguments.save)
         arguments.save.write_text(page_as_one_file(recording(settings, trace)), encoding="utf-8")

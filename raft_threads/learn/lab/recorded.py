@@ -18,7 +18,7 @@ from raft_threads.learn.your_raft.trace_from_states import ORIGIN, trace_of
 from raft_threads.learn.your_raft.verdicts import first_wrong_run, verdicts
 from raft_threads.messages import AppendEntriesReply
 from raft_threads.server.events.events import BecameLeader, EntriesAppended, ReplyReceived
-from raft_threads.server.events.trace import Trace, read_trace
+from raft_threads.server.events.trace import BadTrace, Trace, read_trace
 
 
 def moments_in(names: Sequence[str]) -> list[Moment]:
@@ -47,7 +47,7 @@ def ending_with(mistake: Mistake, told: list[Moment]) -> list[Moment]:
 
 
 def moments_of(trace: Trace) -> list[Moment]:
-    """Return the moments of a trace. It doesn't tell what is on disk, nor what threads do."""
+    """Return the moments of a trace. It doesn't tell what is on disk, nor what threads do. Raises BadTrace."""
     run, now = Run(trace), 0
     moments = Moments(lambda: now)
     moments.begin(run.servers)
@@ -61,7 +61,10 @@ def moments_of(trace: Trace) -> list[Moment]:
                 ends[delivery.lost].append((number, delivery, True))
     for position, record in enumerate(run.records):
         now = times[position]
-        moments.observe(record)
+        try:
+            moments.observe(record)
+        except LookupError as error:
+            raise BadTrace(f"line {position + 2} of the trace needs an earlier line that is missing") from error
         if isinstance(record, BecameLeader):
             moments.tell_of_changes(record.server, match={})
         elif isinstance(record, ReplyReceived) and getattr(record.reply, "success", False):

@@ -15,6 +15,7 @@ from typing import Any, Optional
 from raft_threads.cli.commands import Parsed
 from raft_threads.cli.hints import hint
 from raft_threads.cli.output_files import refuse_unwritable
+from raft_threads.learn.checks.exit_codes import exit_code_of
 from raft_threads.learn.checks.invariants import Invariants
 from raft_threads.learn.checks.properties import InvariantViolation
 from raft_threads.learn.your_raft.read_printed_lines import BadLines, Reader, is_recorded, open_text
@@ -25,7 +26,8 @@ from raft_threads.learn.your_raft.verdicts import Verdict, first_wrong_run, verd
 from raft_threads.server.events.events import Event
 from raft_threads.server.events.trace import BadTrace, header_line, read_trace, record_line
 from raft_threads.server.system.garbage import freeze_survivors
-from raft_threads.server.system.streams import complaint_about
+from raft_threads.server.system.streams import complaint_about, printable
+from raft_threads.server.system.text_files import lines_of
 
 SOUND, BROKEN, NOT_JUDGED = 0, 1, 2
 
@@ -71,6 +73,11 @@ def complete(parser: argparse.ArgumentParser, arguments: argparse.Namespace) -> 
 def run_check_trace(arguments: argparse.Namespace) -> int:
     """Judge the files, print the result, and return the exit code."""
     freeze_survivors()
+    return exit_code_of("check-trace", lambda: check_files(arguments))
+
+
+def check_files(arguments: argparse.Namespace) -> int:
+    """Check the files that `arguments` name."""
     try:
         recorded = [name for name in arguments.files if is_recorded(name)]
         if recorded == arguments.files:
@@ -87,6 +94,8 @@ def run_check_trace(arguments: argparse.Namespace) -> int:
         return refuse(str(error))
     except OSError as error:
         return refuse(complaint_about(error))
+    if reader.unreadable is not None and all(finding.lacks_a_line for finding in shown.findings):
+        return refuse(f"{reader.unreadable}: this state is not valid JSON, so the run can't be checked; correct it")
     count = tried.counts["runs"]
     if wrong and count > 1:
         are = "is" if len(wrong) == 1 else "are"
@@ -113,7 +122,7 @@ def name_of(run: Verdict) -> str:
 
 def refuse(why: str) -> int:
     """Say why there is nothing to judge."""
-    print(f"check-trace: {why}", file=sys.stderr)
+    print(f"check-trace: {printable(why)}", file=sys.stderr)
     return NOT_JUDGED
 
 
@@ -140,7 +149,7 @@ def how_to_see(verdict: Verdict, output: Optional[Path], which: str) -> list[str
 
 def check_recorded(name: str) -> int:
     """Judge a trace as the simulator judges a running cluster."""
-    trace = read_trace(open_text(name) if name == "-" else name)
+    trace = read_trace(lines_of(open_text(name)) if name == "-" else name)
     if ORIGIN.items() <= trace.header.metadata.items():
         return refuse(f"{name}: this trace was made to draw a run; check the lines that your servers printed")
     invariants = Invariants(trace.header.servers)
@@ -152,8 +161,8 @@ def check_recorded(name: str) -> int:
         try:
             invariants.observe(record)
         except InvariantViolation as violation:
-            evidence = "".join(f"\n   {line}" for line in violation.evidence)
-            print(f"Wrong: {violation}.\n\n   {name}:{number}{evidence}")
+            evidence = "".join(f"\n   {printable(line)}" for line in violation.evidence)
+            print(f"Wrong: {printable(str(violation))}.\n\n   {printable(name)}:{number}{evidence}")
             return BROKEN
     if not count:
         return refuse(f"{name}: this trace has no events of servers")

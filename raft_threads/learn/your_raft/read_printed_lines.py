@@ -11,24 +11,31 @@ from __future__ import annotations
 import heapq
 import io
 import json
-import math
 import os
 import re
 import sys
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from datetime import date, datetime
+from enum import Enum
 from functools import lru_cache
 from typing import Any, NamedTuple, Optional, Union
 
 from raft_threads.cli.hints import page
+from raft_threads.learn.your_raft.go_test_output import ONE_AT_A_TIME, GoTests
 from raft_threads.server.events.trace import HEADER_KEY
-from raft_threads.server.system.text_files import encoding_of
+from raft_threads.server.events.trace_values import LONGEST_TIME
+from raft_threads.server.system.streams import printable
+from raft_threads.server.system.text_files import LineTooLong, encoding_of, lines_of
 
 # What `go test -v` prints before a test, and what the tests of MIT's labs print. A state may lack its line end.
-TITLE = re.compile(r"\s*(?:=== RUN\s+([^\s{]+)|(Test \([^)]*\): .*?)\s*\.\.\.)")
+TITLE = re.compile(r"\s*(?:=== RUN\s+([^\s{]+)|(Test \([^)]*\): .*?)\.\.\.)")
 OBJECT = re.compile(r'\{\s*"')
 NAME = re.compile(r'"(\w+)"\s*:')
+# Text in quotes, which stays as it is, or the comma that a loop prints after the last item.
+TRAILING_COMMA = re.compile(r'("[^"\\]*(?:\\.[^"\\]*)*"?)|,(?=\s*[}\]])')
+# Each object that is not JSON costs a pass over its line. After this many, the rest of the line counts as one of them.
+MOST_INVALID_OBJECTS = 100
 FIELDS = {
     **dict.fromkeys(("server", "id", "me", "serverid", "nodeid"), "server"),
     **dict.fromkeys(("term", "currentterm"), "term"),
@@ -62,6 +69,13 @@ class BadLines(ValueError):
     """The files can't be judged. The text says why in one line, and what to print instead."""
 
 
+class Damage(Enum):
+    """Why a state could not be read."""
+
+    PART = "a part of a state, as when its server was killed while it printed"
+    WHOLE = "a whole state that is not JSON"
+
+
 class Place(NamedTuple):
     """Where a state is, and how many lines without a state are before it. `column` is 0 for a line's first state."""
 
@@ -71,7 +85,7 @@ class Place(NamedTuple):
     column: int = 0
 
     def __str__(self) -> str:
-        return f"{self.file}:{self.number}" + (f":{self.column}" if self.column else "")
+        return f"{printable(self.file)}:{self.number}" + (f":{self.column}" if self.column else "")
 
 
 class Line(NamedTuple):
@@ -94,6 +108,8 @@ class Reader:
         self.skipped = 0
         # By run: the first line with a state that isn't JSON, as when two threads print at once.
         self.damaged: dict[int, Place] = {}
+        # The first line with a whole state that isn't JSON. That state may be the one that is wrong.
+        self.unreadable: Optional[Place] = None
         # A line that has only one of the two fields that each line needs.
         self._incomplete: Optional[tuple[Place, str]] = None
 
@@ -148,22 +164,41 @@ class Reader:
 
     def _read(self, name: str) -> Iterator[Line]:
         run, run_name, shown = 0, "", "standard input" if name == "-" else name
-        others = 0
-        with open_text(name) as file:
-            for number, text in enumerate(file, 1):
-                has_state, is_other = False, bool(text.strip())
-                for start, part in parts_of(text):
-                    place = Place(shown, number, others, start + 1 if has_state else 0)
-                    if isinstance(part, str):
-                        run, run_name, is_other = run + 1, part, False
-                    elif part is None:
-                        self.damaged.setdefault(run, place)
-                    elif is_state(part):
-                        has_state, is_other = True, False
-                        yield Line(run, run_name, seconds(part.get("time"), place), place, part)
-                    elif self._incomplete is None and ("server" in part or "term" in part):
-                        self._incomplete = place, "term" if "server" in part else "server"
-                others, self.skipped = others + is_other, self.skipped + is_other
+        others, go_tests = 0, GoTests()
+        for number, text in numbered_lines(name, shown):
+            has_state, is_other = False, bool(text.strip())
+            continued = go_tests.see(text)
+            if continued is not None and printable(continued) != run_name:
+                run, run_name, is_other = run + 1, printable(continued), False
+            for start, part in parts_of(text):
+                place = Place(shown, number, others, start + 1 if has_state else 0)
+                if isinstance(part, str):
+                    run, run_name, is_other = run + 1, printable(part), False
+                elif isinstance(part, Damage):
+                    self.damaged.setdefault(run, place)
+                    if part is Damage.WHOLE and self.unreadable is None:
+                        self.unreadable = place
+                elif is_state(part):
+                    if both := go_tests.see_state():
+                        raise BadLines(f"{place}: {' and '.join(both)} print at the same time; {ONE_AT_A_TIME}")
+                    has_state, is_other = True, False
+                    yield Line(run, run_name, seconds(part.get("time"), place), place, part)
+                elif self._incomplete is None and ("server" in part or "term" in part):
+                    self._incomplete = place, "term" if "server" in part else "server"
+            others, self.skipped = others + is_other, self.skipped + is_other
+
+
+def numbered_lines(name: str, shown: str) -> Iterator[tuple[int, str]]:
+    """Yield the lines of the file `name`, which messages call `shown`. Raises BadLines and OSError."""
+    with open_text(name) as file:
+        try:
+            for number, text in enumerate(lines_of(file), 1):
+                if f'"{HEADER_KEY}":' in text:  # some events of a trace would pass for states
+                    advice = f'save it as a file whose first line begins with {{"{HEADER_KEY}"'
+                    raise BadLines(f"{Place(shown, number)}: this is the header of a recorded trace; {advice}")
+                yield number, text
+        except LineTooLong as error:
+            raise BadLines(f"{Place(shown, error.number)}: {error}") from error
 
 
 def open_text(name: str) -> io.TextIOWrapper:
@@ -189,28 +224,55 @@ def beginning_of(file: Any, length: int) -> bytes:
     return bytes(file.peek(length)[:length])
 
 
-def parts_of(text: str) -> Iterator[tuple[int, Union[dict[str, Any], str, None]]]:
-    """Yield the parts of a line with their starts: an object's fields, a new run's name, or None for a damaged state.
+def parts_of(text: str) -> Iterator[tuple[int, Union[dict[str, Any], str, Damage]]]:
+    """Yield the parts of a line with their starts: an object's fields, a new run's name, or a damaged state.
 
     A logger may write something around the objects, and a program may print no line ends.
     """
-    end = 0
+    end, failures, is_mended = 0, 0, False
+    # What is not JSON, from the first invalid object on. Valid objects inside that one, like entries, are left out.
+    invalid: list[str] = []
     while True:
         if title := TITLE.match(text, end):
-            yield end, title[1] or title[2]
-        if not (found := OBJECT.search(text, end)):
-            return
+            yield end, title[1] or title[2].rstrip()
+        found = OBJECT.search(text, end)
+        if invalid:
+            invalid.append(text[end : found.start() if found else None])
+        if not found:
+            break
         start = found.start()
         try:
             value, end = _decode(text, start)
         except (ValueError, RecursionError):
-            following = OBJECT.search(text, start + 1)
+            if not is_mended:
+                text, end, is_mended = text[:start] + without_trailing_commas(text[start:]), start, True
+                continue
+            failures += 1
+            following = OBJECT.search(text, start + 1) if failures < MOST_INVALID_OBJECTS else None
             end = following.start() if following else len(text)
-            if {"server", "term"} & set(map(field_named, NAME.findall(text, start, end))):
-                yield start, None
+            invalid.append(text[start:end])
+            if {"server", "term"} & fields_named_in(invalid[-1]):
+                yield start, Damage.PART
             continue
         fields = fields_of(value)
         yield start, str(value["run"]) if next(iter(value)) == "run" and not is_state(fields) else fields
+    if invalid and has_whole_state("".join(invalid)):
+        yield 0, Damage.WHOLE
+
+
+def without_trailing_commas(text: str) -> str:
+    """Return `text` with a space for each comma before a closing bracket, so that all columns stay the same."""
+    return TRAILING_COMMA.sub(lambda found: found[1] or " ", text)
+
+
+def fields_named_in(text: str) -> set[Optional[str]]:
+    """Return the fields that a text names, although it is not JSON."""
+    return set(map(field_named, NAME.findall(text)))
+
+
+def has_whole_state(text: str) -> bool:
+    """Return whether a text that is not JSON has the fields of a state, and a closing brace after them."""
+    return {"server", "term"} <= fields_named_in(text.rpartition("}")[0])
 
 
 def states_in(text: str) -> list[dict[str, Any]]:
@@ -247,7 +309,7 @@ def seconds(value: Any, place: Place) -> Optional[float]:
         if isinstance(value, str) and not value.replace(".", "", 1).isdigit():
             if written := DATE_AND_TIME.fullmatch(value.strip()):
                 return seconds_since_1970(written)
-        if math.isfinite(number := float(value)):
+        if abs(number := float(value)) < LONGEST_TIME:
             return number / next((unit for unit in UNITS if number > 1e8 * unit), 1.0)
     raise BadLines(f"{place}: time is {value!r:.40}; print seconds")
 

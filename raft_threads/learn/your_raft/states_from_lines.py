@@ -9,6 +9,7 @@ from typing import Any, Optional
 
 from raft_threads.learn.checks.states import CANDIDATE, FOLLOWER, LEADER, UNKNOWN, Entry, ServerState
 from raft_threads.learn.your_raft.read_printed_lines import BadLines, Line, Place
+from raft_threads.server.system.streams import printable
 
 # How many lines to look at before the first one is judged: what the numbers mean shows soon.
 BEGINNING = 1000
@@ -87,7 +88,7 @@ class StatesOfLines:
         known = self._spellings.get(server) if isinstance(server, (int, str)) else None
         if known is None:
             name = f"S{server}" if str(server).isdigit() else str(server)
-            known = self._names.setdefault(name.lower(), name)
+            known = self._names.setdefault(name.lower(), printable(name))
             if isinstance(server, (int, str)):
                 self._spellings[server] = known
         return known

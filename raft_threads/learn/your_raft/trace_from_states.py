@@ -47,6 +47,8 @@ class Drawing:
         self._origin = origin_of(states)
         self._leaders: dict[int, str] = {}
         self._history: defaultdict[str, list[tuple[int, ServerState]]] = defaultdict(list)
+        # By server: where its history begins anew, because it has lost its term. Later terms are in order.
+        self._in_order_since: dict[str, int] = {}
 
     def add(self, number: int, state: ServerState) -> None:
         """Add the events of one state."""
@@ -58,6 +60,8 @@ class Drawing:
             self.records.append(
                 (number, place, kind(state.server, self._when(number, state), self._summary(state), *fields))
             )
+        if before is not None and state.term < before.term:
+            self._in_order_since[state.server] = len(history)
         history.append((number, state))
 
     def _when(self, number: int, state: ServerState) -> float:
@@ -74,11 +78,10 @@ class Drawing:
 
     def _start(self, log: Optional[Entry]) -> SnapshotMetadata:
         """Return what stands before the log: nothing, or a snapshot with entries that we have never seen."""
-        while log is not None and log.before is not None:
-            log = log.before
-        if log is None or log.term != UNKNOWN:
+        origin = None if log is None else log.origin()
+        if origin is None or origin.term != UNKNOWN:
             return SnapshotMetadata(self._origin, 0, self._configuration)
-        return SnapshotMetadata(log.index, 1, self._configuration)
+        return SnapshotMetadata(origin.index, 1, self._configuration)
 
     def _entries(self, log: Optional[Entry], after: Optional[Entry] = None) -> tuple[LogEntry, ...]:
         found = [] if log is None else log.since(-1 if after is None else after.index)
@@ -162,28 +165,42 @@ class Drawing:
         message_of: Callable[[StateSummary], Request],
     ) -> Optional[Request]:
         """Note that `sender` has sent a message to the server of `state`, in the first state in which it `could`."""
-        first: Optional[tuple[int, ServerState]] = None
-        for number, earlier in reversed(self._history[sender] if sender in self._history else []):
-            if earlier.term < state.term or (earlier.term == state.term and not could(earlier)):
-                break
-            first = (number, earlier) if earlier.term == state.term else first
-        if first is None:
+        history = self._history.get(sender, [])
+
+        def is_late_enough(position: int) -> bool:
+            then = history[position][1]
+            return then.term > state.term or (then.term == state.term and could(then))
+
+        first = start_of_last(self._in_order_since.get(sender, 0), len(history), is_late_enough)
+        if first == len(history) or history[first][1].term != state.term:
             return None
-        number, earlier = first
+        number, earlier = history[first]
         message = message_of(self._summary(earlier))
         sent = events.MessageSent(sender, self._when(number, earlier), self._summary(earlier), state.server, message)
         self.records.append((number, 100 + len(self.records), sent))
         return message
 
 
+def start_of_last(lowest: int, end: int, holds: Callable[[int], bool]) -> int:
+    """Return the position from which on `holds` is true, between `lowest` and `end`. Mostly that is near the end.
+
+    The steps back double, and then halve: a follower that is far behind would otherwise take quadratic time.
+    """
+    start, step = end, 1
+    while start - step >= lowest and holds(start - step):
+        start, step = start - step, 2 * step
+    while step := step // 2:
+        if start - step >= lowest and holds(start - step):
+            start -= step
+    return start
+
+
 def origin_of(states: Sequence[ServerState]) -> int:
     """Return the index before the first entry: 0, or -1 if entries begin at 0. A placeholder is no entry."""
-    for state in states:
-        first, log = state.log, state.log
-        while log is not None and log.before is not None:
-            first, log = log, log.before
-        if first is not None and log is not None and log.term != UNKNOWN and first is not log:
-            return log.index + (first.term == 0)
+    for log in (state.log for state in states if state.log is not None):
+        origin = log.origin()
+        if origin.term != UNKNOWN and (first := log.at(origin.index + 1)):
+            return origin.index + (first.term == 0)
     return 0
 
 

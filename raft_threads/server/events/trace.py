@@ -16,7 +16,7 @@ from typing import Any, NamedTuple, Optional, Protocol, Union
 from raft_threads.server.events.environment import EnvironmentEvent, MessageFate, Record
 from raft_threads.server.events.events import Event, EventKinds
 from raft_threads.server.events.trace_values import WrongValue, object_writer, read_object
-from raft_threads.server.system.text_files import encoding_of
+from raft_threads.server.system.text_files import LineTooLong, encoding_of, lines_of
 
 FORMAT = 1
 # The first key of the first line. It distinguishes a trace from other files.
@@ -88,12 +88,16 @@ class TraceWriter:
 
 def read_trace(source: Union[str, os.PathLike[str], Iterable[str]]) -> Trace:
     """Return the trace in a file, or in lines. Raises BadTrace if it is damaged, OSError if it cannot be read."""
-    if isinstance(source, (str, os.PathLike)):
+    name = os.fspath(source) if isinstance(source, (str, os.PathLike)) else "trace"
+    try:
+        if not isinstance(source, (str, os.PathLike)):
+            return _read((line.encode("utf-8", "surrogatepass") for line in source), name)
         with open(source, "rb") as file:
             if encoding_of(file.peek(2)) == "utf-16":
-                raise BadTrace(f"{os.fspath(source)}: it is in UTF-16; save it as UTF-8")
-            return _read(file, os.fspath(source))
-    return _read((line.encode("utf-8", "surrogatepass") for line in source), "trace")
+                raise BadTrace(f"{name}: it is in UTF-16; save it as UTF-8")
+            return _read(lines_of(file), name)
+    except LineTooLong as error:
+        raise BadTrace(f"{name}:{error.number}: {error}") from error
 
 
 def _read(lines: Iterator[bytes], name: str) -> Trace:
@@ -106,7 +110,11 @@ def _read(lines: Iterator[bytes], name: str) -> Trace:
             elif line.strip() or any(later.strip() for later in lines):  # editors leave empty lines at the end
                 records.append(read_object("event", RECORD_KINDS, _decode(line)))
         except WrongValue as error:
-            hint = "" if line.endswith(b"\n") else " (the last line is cut short; without it the rest can be read)"
+            hint = (
+                ""
+                if line.endswith((b"\n", b"\r"))
+                else " (the last line is cut short; without it the rest can be read)"
+            )
             raise BadTrace(f"{name}:{number}: {error}{hint}") from error
     if header is None:
         raise BadTrace(f"{name}: it is empty; a trace begins with a header")
@@ -118,6 +126,10 @@ def _decode(line: bytes) -> Any:
     try:
         return json.loads(line.decode("utf-8"))
     except (ValueError, RecursionError) as error:
+        if not line.strip():
+            raise WrongValue("this is not JSON but an empty line; delete it") from error
+        if b"}\r{" in line:
+            raise WrongValue("the lines end in CR; save the file with LF or CR LF") from error
         raise WrongValue(f"this is not JSON: {error}") from error
 
 

@@ -13,7 +13,6 @@ from dataclasses import fields, is_dataclass
 from enum import Enum
 from functools import lru_cache
 from inspect import Parameter, signature
-from math import isfinite
 from typing import Any, Callable, Union, get_args, get_origin, get_type_hints
 
 
@@ -21,6 +20,8 @@ class WrongValue(ValueError):
     """A value is invalid in its place. The text says why."""
 
 
+# In seconds. Anything that a clock can show is less, and this is still a finite float in microseconds.
+LONGEST_TIME = 1e100
 # ASCII only, so that no pipe, pager or editor damages a trace.
 quoted: Callable[[str], str] = json.JSONEncoder(ensure_ascii=True).encode
 
@@ -112,7 +113,7 @@ def read_value(hint: Any, value: Any) -> Any:
         return tuple(map(read_value, arguments, value))
     if hint in _TYPES_IN_JSON:
         name, types = _TYPES_IN_JSON[hint]
-        _require(type(value) in types and (hint is not float or isfinite(value)), name, value)
+        _require(type(value) in types and (hint is not float or abs(value) < LONGEST_TIME), name, value)
         return hint(value)
     if hint is bytes:
         return _read_bytes(value)

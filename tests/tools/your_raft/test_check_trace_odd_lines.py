@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 import os
 import shlex
+import sys
+from itertools import accumulate, count
 from pathlib import Path
 from typing import Any, Callable, Optional
 
@@ -13,7 +15,9 @@ import small_raft
 from commands_in_process import Said, Say
 from small_raft import SmallRaft, World
 
+from raft_threads.learn.checks.states import UNKNOWN, Entry, ServerState
 from raft_threads.learn.your_raft.read_printed_lines import BadLines, Place, seconds
+from raft_threads.learn.your_raft.trace_from_states import trace_of
 
 PRINTED = Path(__file__).parent / "printed"
 Check = Callable[..., Said]
@@ -206,6 +210,73 @@ def test_a_state_that_another_thread_has_torn_gets_a_note(check: Check) -> None:
     said = check(line(1), torn + line(2))
     assert "2 states of 2 servers" in said.out and "all:2: this state is not valid JSON" in said.out
     assert "all:1: this state is not valid JSON" in check(torn).err
+
+
+@pytest.mark.parametrize("end", [",}", ', "log": [1, 1,], }', ', "log": [{"term": 1, "command": "a,]",},]}'])
+def test_a_state_with_a_trailing_comma_is_read(check: Check, end: str) -> None:
+    assert check(line(1, "leader"), line(2, "leader")[:-1] + end).code == 1
+
+
+def test_a_comma_inside_a_command_stays_when_a_trailing_one_goes(check: Check) -> None:
+    assert check(line(1, log=[[1, "a,]"]]), line(2, log=[[1, "a,]"]])[:-1] + ",}").code == 0
+
+
+@pytest.mark.parametrize(
+    "state",
+    ['{"server":2,"term":1,"role":leader}', '{"log":[{"Term":1}],"role":leader,"server":2,"term":1}'],
+)
+def test_a_run_is_not_called_sound_if_one_of_its_states_is_not_json(check: Check, state: str) -> None:
+    said = check(line(1, "leader"), state)
+    assert (said.code, said.out) == (2, "") and "all:2: this state is not valid JSON" in said.err
+    assert check(line(1, "leader"), state, line(3, "leader")).code == 1, "the others are enough to show a mistake"
+
+
+def test_other_text_that_is_not_json_does_no_harm(check: Check) -> None:
+    assert check('sent {"term": 1, "to": n2} ' + line(1), '{"server":1,"term":1,"ro').code == 0
+
+
+def test_a_line_full_of_invalid_objects_takes_linear_time(check: Check) -> None:
+    """Each error of `json` counts the line ends before it. This took minutes."""
+    assert check(line(1), '{"' * 400_000).code == 0
+
+
+def go_test(name: str, *events: str) -> list[str]:
+    """Return what `go test -v` prints for these events of a test."""
+    return [f"--- PASS: {name} (0.01s)" if event == "PASS" else f"=== {event:5} {name}" for event in events]
+
+
+@pytest.mark.parametrize("one, other", [("TestA", "TestB"), ("Test/a", "Test/b")])
+def test_parallel_tests_of_go_are_checked_only_if_they_ran_one_at_a_time(check: Check, one: str, other: str) -> None:
+    paused = [*go_test(one, "RUN", "PAUSE"), *go_test(other, "RUN", "PAUSE"), *go_test(one, "CONT"), line(1, "leader")]
+    second = line(2, "leader", voted_for=2)
+    said = check(*paused, *go_test(other, "CONT"), second)
+    assert said.code == 2 and f"all:8: {one} and {other} print at the same time" in said.err
+    assert "go test -v -parallel 1" in said.err
+    # Go may continue the next test just before it reports the end of the first one.
+    for between in (go_test(one, "PASS") + go_test(other, "CONT"), go_test(other, "CONT") + go_test(one, "PASS")):
+        assert "Nothing is wrong in these 2 runs" in check(*paused, *between, second).out
+
+
+def test_servers_that_run_while_their_go_test_is_paused_are_not_mixed_with_others(check: Check) -> None:
+    said = check(*go_test("TestA", "RUN"), line(1), *go_test("TestA", "PAUSE"), *go_test("TestB", "RUN"), line(1))
+    assert said.code == 2 and "TestA and TestB print at the same time" in said.err
+
+
+def test_the_steps_to_draw_a_run_grow_with_its_length_and_not_with_the_square() -> None:
+    """The worst case: the log begins after a gap, and a follower gets its entries only at the end."""
+
+    def steps(length: int) -> int:
+        logs = list(accumulate(range(length), lambda log, _: log.then(1), initial=Entry(9, UNKNOWN)))
+        states = [ServerState(role, 1, role, log=log) for role in ("leader", "follower") for log in logs]
+        counter, before = count(), sys.gettrace()
+        sys.settrace(lambda *_: (next(counter), sys.gettrace())[1])
+        try:
+            trace_of(states)
+        finally:
+            sys.settrace(before)
+        return next(counter)
+
+    assert steps(200) < 5.5 * steps(50)
 
 
 def test_two_runs_without_a_title_get_a_note_even_if_no_term_falls(check: Check) -> None:

@@ -10,6 +10,8 @@ from pathlib import Path
 from typing import Any, NamedTuple, Optional
 
 from raft_threads.learn.bench.figure_16.lines import LINES, Line
+from raft_threads.server.system.streams import printable
+from raft_threads.server.system.text_files import whole_content
 
 FORMAT = "raft_threads figure 16, 1"
 
@@ -72,13 +74,14 @@ def write_results(results: Results, path: Path) -> None:
 def read_results(path: Path) -> Results:
     """Read what `write_results` wrote. Raises NotMeasured and OSError."""
     try:
-        document = json.loads(path.read_bytes())
+        with path.open("rb") as file:
+            document = json.loads(whole_content(file))
         if document["format"] != FORMAT:
             raise ValueError(document["format"])
         lines = {line.name: line for line in LINES}
         measured = [Measured(lines[name], samples_in(part)) for name, part in document["lines"].items()]
-        return Results(str(document["conditions"]), float(document["limit_s"]), measured)
-    except (ValueError, KeyError, TypeError, AttributeError) as error:
+        return Results(printable(str(document["conditions"])), float(document["limit_s"]), measured)
+    except (ValueError, KeyError, TypeError, AttributeError, OverflowError, RecursionError) as error:
         raise NotMeasured(f"{path} does not hold results of figure-16; write some with --json") from error
 
 
