@@ -19,34 +19,34 @@ def switch_directly(state):
 
 def play_the_figure():
     """S3 leads three servers and adds two. What it appends for that reaches the new servers, but not S1 and S2."""
-    cluster = begin_cluster(*OLD, waiting=("S4", "S5"))
-    assert stand(cluster, "S3", "S1", "S2")
-    replicate(cluster, "S3", "S1", "S2")
-    begin_change(cluster, "S3", *NEW)
-    replicate(cluster, "S3", "S4", "S5")
-    return cluster
+    servers = begin_cluster(*OLD, waiting=("S4", "S5"))
+    assert stand(servers, "S3", "S1", "S2")
+    replicate(servers, "S3", "S1", "S2")
+    begin_change(servers, "S3", *NEW)
+    replicate(servers, "S3", "S4", "S5")
+    return servers
 
 
-def leaders_of(cluster, term):
+def leaders_of(servers, term):
     """Return the leaders of `term`."""
-    return [name for name, state in cluster.items() if state.role is Role.LEADER and state.current_term == term]
+    return [name for name, state in servers.items() if state.role is Role.LEADER and state.current_term == term]
 
 
-def hold_two_elections(cluster):
+def hold_two_elections(servers):
     """At the arrow in the figure S1 asks S2, and S5 asks S3 and S4. Return the leaders of the new term."""
-    stand(cluster, "S1", "S2")
-    stand(cluster, "S5", "S3", "S4")
-    return leaders_of(cluster, 2)
+    stand(servers, "S1", "S2")
+    stand(servers, "S5", "S3", "S4")
+    return leaders_of(servers, 2)
 
 
 def test_a_direct_switch_elects_two_leaders_in_one_term(monkeypatch):
     """Fig. 10: One has a majority of C_old, and the other one of C_new. They commit different entries at one index."""
     monkeypatch.setattr(membership, "begin_joint_consensus_if_caught_up", switch_directly)
-    cluster = play_the_figure()
-    assert hold_two_elections(cluster) == ["S1", "S5"]
-    replicate(cluster, "S1", "S2")
-    replicate(cluster, "S5", "S3", "S4")
-    one, other = cluster["S1"], cluster["S5"]
+    servers = play_the_figure()
+    assert hold_two_elections(servers) == ["S1", "S5"]
+    replicate(servers, "S1", "S2")
+    replicate(servers, "S5", "S3", "S4")
+    one, other = servers["S1"], servers["S5"]
     both = min(one.commit_index, other.commit_index)
     assert both >= 2 and one.log.entry_at(both).line != other.log.entry_at(both).line
 
@@ -54,8 +54,8 @@ def test_a_direct_switch_elects_two_leaders_in_one_term(monkeypatch):
 @pytest.mark.rule("S6.1")
 def test_in_joint_consensus_the_same_messages_elect_one_leader():
     """S6.1: In joint consensus, S5 also needs a majority of C_old, and S1 and S2 don't vote for it."""
-    cluster = play_the_figure()
-    leading = cluster["S3"]
+    servers = play_the_figure()
+    leading = servers["S3"]
     assert leading.commit_index == leading.log.last_index - 1, "S3, S4 and S5 are no majority of C_old"
-    assert hold_two_elections(cluster) == ["S1"]
-    assert cluster["S5"].votes == {"S5": True, "S3": True, "S4": True}
+    assert hold_two_elections(servers) == ["S1"]
+    assert servers["S5"].votes == {"S5": True, "S3": True, "S4": True}

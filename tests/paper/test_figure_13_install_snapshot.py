@@ -204,7 +204,11 @@ def test_entries_after_the_snapshot_are_kept_when_its_last_entry_is_in_the_log()
 
 
 @pytest.mark.rule("F13.7")
-@pytest.mark.parametrize("terms", [(1, 1, 1, 1, 1, 1), (1, 2), (), (1, 1, 2, 2, 3, 3)])
+@pytest.mark.parametrize(
+    "terms",
+    [(1, 1, 1, 1, 1, 1), (1, 2), (), (1, 1, 2, 2, 3, 3)],
+    ids=["another term", "too short", "empty", "a later term"],
+)
 def test_the_entire_log_is_discarded_when_it_lacks_the_snapshots_last_entry(terms):
     """F13.7: A follower discards its entire log if that lacks the snapshot's last entry."""
     n2 = server(*terms, id="n2", current_term=3)

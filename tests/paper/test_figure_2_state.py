@@ -25,6 +25,20 @@ def test_a_changed_term_or_vote_is_unsaved_until_the_disk_has_it():
     assert not n1.term_and_vote_are_saved()
 
 
+@pytest.mark.rule("F2.State.1")
+def test_a_new_term_is_saved_before_the_reply_and_survives_a_restart():
+    """F2.State.1: A server that has learned of a new term saves it before it replies, and restarts in that term."""
+    n1 = server(1, current_term=2)
+    n1.current_term = 3
+
+    may_reply = n1.is_saved()
+    assert not may_reply
+
+    term, vote = n1.unsaved().term_and_vote
+    restarted = State("n1", ("n1", "n2", "n3"), term, vote, n1.log)
+    assert restarted.current_term == 3
+
+
 @pytest.mark.rule("F2.State.3")
 def test_a_changed_log_is_unsaved_until_the_disk_has_it():
     """F2.State.3: A server may acknowledge entries only when the disk stores them."""

@@ -64,7 +64,11 @@ def test_a_leader_whose_disk_completes_the_majority_commits():
 
 
 @pytest.mark.rule("F2.AppendEntries.5")
-@pytest.mark.parametrize("prev, leader_commit, commit_index", [((4, 2), 2, 2), ((1, 1), 4, 1), ((4, 9), 4, 0)])
+@pytest.mark.parametrize(
+    "prev, leader_commit, commit_index",
+    [((4, 2), 2, 2), ((1, 1), 4, 1), ((4, 9), 4, 0)],
+    ids=["matching logs", "leftover entries", "a rejected message"],
+)
 def test_a_follower_commits_what_its_leader_has_committed_up_to_the_last_new_entry(prev, leader_commit, commit_index):
     """F2.AppendEntries.5: Later entries may be left over from an earlier leader. A refused message commits nothing."""
     n2 = server(1, 2, 2, 2, id="n2", current_term=3)

@@ -128,7 +128,11 @@ def test_a_conflicting_entry_and_all_that_follow_it_are_deleted():
 
 
 @pytest.mark.rule("F2.AppendEntries.4")
-@pytest.mark.parametrize("sent, terms", [((), [1, 2, 2]), ((2,), [1, 2, 2]), ((2, 2, 2), [1, 2, 2, 2])])
+@pytest.mark.parametrize(
+    "sent, terms",
+    [((), [1, 2, 2]), ((2,), [1, 2, 2]), ((2, 2, 2), [1, 2, 2, 2])],
+    ids=["a heartbeat", "a late message", "one new entry"],
+)
 def test_only_new_entries_are_appended_and_a_late_message_deletes_nothing(sent, terms):
     """F2.AppendEntries.4: A follower appends the entries that it lacks, and keeps those that it has."""
     n2 = server(1, 2, 2, id="n2", current_term=2)

@@ -15,7 +15,11 @@ ONLY_N1, WITH_N2 = Configuration.of(("n1",)), Configuration.of(("n1", "n2"))
 
 
 @pytest.mark.rule("S6.8")
-@pytest.mark.parametrize("stored, commit_index", [({"n4": 2, "n5": 2}, 1), ({"n2": 2, "n4": 2, "n5": 2}, 2)])
+@pytest.mark.parametrize(
+    "stored, commit_index",
+    [({"n4": 2, "n5": 2}, 1), ({"n2": 2, "n4": 2, "n5": 2}, 2)],
+    ids=["only the new servers", "n2 as well"],
+)
 def test_new_servers_are_not_considered_for_majorities(stored, commit_index):
     """S6.8: With n4 and n5, three of five servers store entry 2. But only n1, n2 and n3 count."""
     n1 = catching_up("n4", "n5", match_index=stored)
@@ -121,7 +125,9 @@ def test_answers_of_servers_that_vote_end_no_round():
 
 
 @pytest.mark.rule("S6.9")
-@pytest.mark.parametrize("caught_up, begins", [((), False), (("n4",), False), (("n4", "n5"), True)])
+@pytest.mark.parametrize(
+    "caught_up, begins", [((), False), (("n4",), False), (("n4", "n5"), True)], ids=["neither", "one of two", "both"]
+)
 def test_joint_consensus_begins_when_all_new_servers_have_caught_up(caught_up, begins):
     """S6.9: When the new servers have caught up, the change can proceed."""
     n1 = catching_up("n4", "n5", match_index={"n4": 2, "n5": 2}, caught_up=set(caught_up))

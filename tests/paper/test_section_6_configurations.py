@@ -26,6 +26,7 @@ def subsets_of(*servers):
     "servers, decide",
     [(("n1", "n2"), False), (("n4", "n5"), False), (("n1", "n2", "n4"), False), (("n1", "n2", "n4", "n5"), True)]
     + [(("n1", "n3", "n4"), True)],
+    ids=["only C_old", "only C_new", "three of five", "two of each", "n3 counts in both"],
 )
 def test_joint_consensus_needs_a_majority_of_each_configuration(servers, decide):
     """S6.4: Of the servers of C_old and of those of C_new, two each must agree. n3 belongs to both."""

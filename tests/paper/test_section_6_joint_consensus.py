@@ -124,7 +124,9 @@ def test_a_leader_that_is_not_in_c_new_steps_down_once_that_is_committed(commit_
 
 
 @pytest.mark.rule("S6.11")
-@pytest.mark.parametrize("stored, commit_index", [({"n1": 2, "n2": 2}, 0), ({"n2": 2, "n3": 2}, 2)])
+@pytest.mark.parametrize(
+    "stored, commit_index", [({"n1": 2, "n2": 2}, 0), ({"n2": 2, "n3": 2}, 2)], ids=["the leader and n2", "n2 and n3"]
+)
 def test_a_leader_that_is_not_in_c_new_does_not_count_itself(stored, commit_index):
     """S6.11: The leader replicates log entries, but does not count itself in majorities."""
     n1 = leader(1, latest=WITHOUT_N1, match_index=stored)

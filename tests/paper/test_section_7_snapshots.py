@@ -130,7 +130,11 @@ def test_without_entries_in_its_log_a_new_leader_continues_after_the_last_includ
 
 
 @pytest.mark.rule("S7.3")
-@pytest.mark.parametrize("last_applied, latest", [(5, C3), (6, LATER), (7, LATER)])
+@pytest.mark.parametrize(
+    "last_applied, latest",
+    [(5, C3), (6, LATER), (7, LATER)],
+    ids=["before the change", "at the change", "after the change"],
+)
 def test_a_snapshot_has_the_configuration_that_was_the_latest_there(last_applied, latest):
     """S7.3: The configuration that the server uses now may be later. It may be rolled back."""
     n1 = configured(LATER, after=(5, 1))

@@ -76,6 +76,7 @@ def test_a_read_waits_until_the_state_machine_has_advanced_so_far(last_applied, 
     "answered, is_confirmed",
     [({}, False), ({"n2": 2}, False), ({"n2": 2, "n3": 1}, False), ({"n2": 2, "n3": 2}, True)]
     + [({"n2": 2, "n3": 3}, True)],
+    ids=["no answer", "one answer", "one answer is old", "two answers", "a later round"],
 )
 def test_a_read_is_answered_after_a_majority_has_answered_heartbeats_sent_after_it_arrived(answered, is_confirmed):
     """S8.8: The read needs round 2. With n2 and n3, the leader is a majority. Later rounds count, and earlier don't."""
