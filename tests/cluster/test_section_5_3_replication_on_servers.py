@@ -77,7 +77,7 @@ def test_many_commands_are_applied_by_all_in_the_same_order_and_travel_together(
 
 @pytest.mark.rule("F2.Leaders.2")
 def test_without_a_quorum_nothing_is_committed_and_with_it_the_entry_is(cluster: SimulatedCluster) -> None:
-    """§5.3: A leader without a majority keeps a command in its log, and tells the client that the outcome is unknown."""
+    """§5.3: A leader without a majority appends a command, but tells the client that the outcome is unknown."""
     cluster.elect("n1")
     cluster.wait_until_applied_everywhere()
     cluster.isolate("n1")

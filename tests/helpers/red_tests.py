@@ -1,28 +1,53 @@
-"""A pytest plugin for another process: leaves out one rule after the other, and runs the tests that it is marked on.
+"""A pytest plugin for another process: checks that each rule decides its test, at the call where `step` stops.
 
-    python -m pytest -p red_tests --red-tests OUT.json -m "rule and not soak" tests/...
+    python -m pytest -p red_tests --red-tests OUT.json TEST...
 
-For each rule it writes down which of its tests fails first when the rule is left out; None if none does. And whether
-the first of its tests calls the rule's function, where `run_demo.py rule` sets a breakpoint.
+It runs each rule's test three times: as it is, with that one call going wrong, and without the rule. It writes down
+the error of each run, and what `step` prints at the call.
 """
 
 from __future__ import annotations
 
+import inspect
 import json
-import sys
-import threading
-from collections.abc import Sequence
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import replace
 from pathlib import Path
-from types import FrameType
-from typing import Any, Optional
+from typing import Any, Callable
 from unittest import mock
 
 import pytest
-from simulated import SimulatedRuns
 
-from raft_threads.learn.rules import RULES, Rule, resolve
-from raft_threads.learn.rules.find_code_and_tests import code_of, marked_tests
+from raft_threads import compaction, replication
+from raft_threads.learn.rules import RULES, resolve
+from raft_threads.learn.rules.describe_stop import description
+from raft_threads.learn.rules.find_code_and_tests import code_of
+from raft_threads.learn.rules.rule import in_place
+from raft_threads.learn.rules.stops import STOPS, Stop
+from raft_threads.learn.simulation import debuggers
 from raft_threads.learn.simulation.cluster import SimulatedCluster
+from raft_threads.log import Log
+
+_record_chunk, _position_of = compaction.record_chunk, Log.position_of
+
+# Most rules are left out by replacing the very function in which `step` stops. These are left out somewhere else, so
+# here is a wrong version of that function.
+WRONG: dict[str, Callable[..., Any]] = {
+    "F2.State.1": lambda state: True,
+    "F2.State.2": lambda disk: replication.record_saved(disk._state, disk._state.unsaved()),
+    "F2.State.5": lambda state, index: None,
+    "F13.4": lambda state, request: _record_chunk(state, request._replace(done=True)),
+    "F13.8": lambda state: compaction.record_reset(state, state.log.start),
+    "S6.2": lambda state: sorted(state.configuration.sets[0] - {state.id}),
+    "S6.4": lambda configuration, agreeing: 2 * len(agreeing) > len(configuration.servers),
+    "S6.11": lambda configuration, values: sorted(values.values())[len(values) // 2],
+    "S7.2": lambda log, index: replace(_position_of(log, index), last_included_term=9),
+    "S7.3": lambda log, index: log.start.configuration,
+}
+# A server asks `due_at` after every step, so it would correct one wrong answer at once. That function answers wrongly
+# whenever the stop's condition holds.
+ASKED_AGAIN = ("F2.Candidates.4",)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -31,66 +56,80 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 def pytest_configure(config: pytest.Config) -> None:
     """Take the place of the loop that runs every test once."""
-    # No one reads the output of these failures.
-    mock.patch.object(SimulatedRuns, "leave_behind", lambda self: "").start()
-    # Nor is there a reason to wait for long for what never happens without a rule (virtual seconds).
+    # There is no reason to wait for long for what never happens without a rule (virtual seconds).
     SimulatedCluster.run_until.__defaults__ = (5.0,)
     config.pluginmanager.register(RedTests(config.getoption("--red-tests")))
 
 
+def replaced_at(stop: Stop) -> str:
+    """Return the name under which the servers call the function of a stop."""
+    code = code_of(resolve(stop.function))
+    same = (name for name in RULES[stop.rule_id].replacements if code_of(resolve(name)) is code)
+    return next(same, stop.function)
+
+
+@contextmanager
+def as_at_a_prompt() -> Iterator[None]:
+    """Let this thread look at a simulated server without its lock, as an expression at a prompt may."""
+    with mock.patch.object(debuggers.OpenPrompts, "count", 1), mock.patch.object(debuggers, "is_at_a_prompt"):
+        yield
+
+
 class RedTests:
-    """Runs the tests of each rule without the rule."""
+    """Runs the test of each rule's stop."""
 
     def __init__(self, output: Path) -> None:
         self._output = output
-        self._failed = False
+        self._error = ""
 
-    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
-        self._failed = self._failed or report.failed
+    @pytest.hookimpl(hookwrapper=True, trylast=True)
+    def pytest_runtest_makereport(self, call: pytest.CallInfo[None]) -> Iterator[None]:
+        """Note the first error, and keep it from pytest, which would take long to format it."""
+        if call.excinfo is not None:
+            self._error = self._error or call.excinfo.exconly()
+            call.excinfo = None
+        yield
 
     def pytest_runtestloop(self, session: pytest.Session) -> bool:
         """Go through the rules, instead of the tests."""
-        items: dict[str, list[pytest.Item]] = {}
-        for item in session.items:
-            items.setdefault(item.nodeid.partition("[")[0], []).append(item)
-        found = {}
-        for name, tests in marked_tests().items():
-            rule = RULES[name]
-            found[name] = (self._first_red(rule, tests, items), self._reaches(rule.function, items[tests[0]]))
-        self._output.write_text(json.dumps(found))
+        items = {item.nodeid: item for item in session.items}
+        self._output.write_text(
+            json.dumps({name: self._runs(stop, items[stop.test_id]) for name, stop in STOPS.items()})
+        )
         return True
 
-    def _reaches(self, function: str, items: Sequence[pytest.Item]) -> bool:
-        """Return whether a test calls a function, in whichever thread."""
-        code = code_of(resolve(function))
-        reached = False
+    def _runs(self, stop: Stop, item: pytest.Item) -> dict[str, Any]:
+        """Return what `step` prints, and the error of each of the three runs."""
+        rule, name = RULES[stop.rule_id], replaced_at(stop)
+        sound, printed = self._run_with(resolve(name), stop, item)
+        wrong_call, _ = self._run_with(WRONG.get(rule.id) or rule.replacements[name], stop, item)
+        with rule.left_out():
+            return {"printed": printed, "sound": sound, "wrong call": wrong_call, "left out": self._error_of(item)}
 
-        def look(frame: FrameType, event: str, _: Any) -> None:
-            nonlocal reached
-            reached = reached or frame.f_code is code
-            if reached:
-                sys.setprofile(None)
+    def _run_with(self, instead: Callable[..., Any], stop: Stop, item: pytest.Item) -> tuple[str, str]:
+        """Run a test in which `instead` takes the call of the stop. Return its error, and what `step` prints."""
+        name = replaced_at(stop)
+        function = resolve(name)
+        signature, module = inspect.signature(function), inspect.unwrap(function).__globals__
+        printed: list[str] = []
 
-        threading.setprofile(look)
-        sys.setprofile(look)
-        try:
-            return any(not self._fails(item) and reached for item in items)
-        finally:
-            sys.setprofile(None)
-            threading.setprofile(None)
+        def call(*positional: Any, **named: Any) -> Any:
+            bound = signature.bind(*positional, **named)
+            bound.apply_defaults()
+            if (printed and stop.rule_id not in ASKED_AGAIN) or not stop.is_at(module, bound.arguments):
+                return function(*positional, **named)
+            if not printed:
+                with in_place({name: function}), as_at_a_prompt():  # the values may call the function, too
+                    printed.extend(description(stop, module, bound.arguments))
+            return instead(*bound.args)
 
-    def _first_red(self, rule: Rule, tests: Sequence[str], items: dict[str, list[pytest.Item]]) -> Optional[str]:
-        """Return a test that fails without the rule. In the paper's folder, figures come last: some never end then."""
-        for test in sorted(tests, key=lambda test: ("/paper/" not in test, "/test_figure_" in test)):
-            with rule.left_out():
-                if any(map(self._fails, items[test])):
-                    return test
-        return None
+        with in_place({name: call}):
+            return self._error_of(item), "\n".join(printed)
 
-    def _fails(self, item: pytest.Item) -> bool:
-        """Run a test, which may have run before."""
+    def _error_of(self, item: pytest.Item) -> str:
+        """Run a test, which may have run before. Return its error, or nothing if it passes."""
         assert isinstance(item, pytest.Function)
         item._initrequest()
-        self._failed = False
+        self._error = ""
         item.ihook.pytest_runtest_protocol(item=item, nextitem=None)
-        return self._failed
+        return self._error

@@ -33,9 +33,9 @@ def sets_the_scene(frame: Optional[FrameType]) -> bool:
 
 
 def real_servers_run() -> bool:
-    """Return whether servers run in real time. Where they run in virtual time, `cluster` is a name everywhere."""
+    """Return whether servers run in real time, at a prompt. Where they run in virtual time, `cluster` has a clock."""
     names = [thread.name for thread in threading.enumerate()]
-    return any(name.endswith("/election-timer") for name in names) and not hasattr(builtins, "cluster")
+    return any(name.endswith("/election-timer") for name in names) and not hasattr(builtins.cluster, "now")
 
 
 def say_that_the_clock_goes_on() -> None:
@@ -55,11 +55,11 @@ class Stepper(Words):
     _began_in_the_scene = False
     _has_told_of_the_clock = False
 
-    def interaction(self, *details: Any, **more: Any) -> None:
+    def print_stack_entry(self, *details: Any, **more: Any) -> None:
         if real_servers_run() and not self._has_told_of_the_clock:
             self._has_told_of_the_clock = True
             self.message(REAL_CLOCK)
-        super().interaction(*details, **more)
+        super().print_stack_entry(*details, **more)
 
     def set_trace(self, frame: Optional[FrameType] = None, **options: Any) -> None:
         """Stop at `breakpoint()`, in a helper too."""

@@ -48,7 +48,7 @@ def until_new_is_created():
 
 @pytest.mark.rule("S6.1")
 def test_the_leader_first_creates_c_old_new():
-    """S6.1: The first dashed line of the figure. The leader stores the joint configuration as a log entry."""
+    """S6.1: The leader first appends the joint configuration C_old,new: the first dashed line of Fig. 11."""
     leading = until_old_new_is_created()["S1"]
     assert configurations_in(leading.log) == [C_OLD, C_OLD_NEW]
     assert (leading.log.configuration_index, leading.commit_index) == (2, 1)
@@ -183,7 +183,7 @@ def test_any_server_from_either_configuration_may_serve_as_leader():
 
 @pytest.mark.rule("S6.11")
 def test_a_leader_outside_of_c_new_replicates_but_does_not_count_itself():
-    """S6.11: The leader replicates log entries, but does not count itself in majorities."""
+    """S6.11: A leader that C_new removes replicates entries, but does not count its own copy of them."""
     servers = until_new_is_created()
     leading = servers["S1"]
     assert leading.peers == ["S3", "S4", "S5"]

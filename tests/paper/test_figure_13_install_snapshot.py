@@ -55,7 +55,7 @@ def test_a_leader_steps_down_when_the_answer_has_a_newer_term():
 
 @pytest.mark.rule("F13.1")
 def test_a_chunk_of_a_deposed_leader_is_refused_although_it_is_the_next_one():
-    """F13.1: A follower refuses a chunk of an older term, even if it has stored the chunk before."""
+    """F13.1: A follower rejects a chunk of an older term, even if it has stored the chunk before."""
     n2 = receiving(1, bytes_stored=5, current_term=4)
 
     reply = compaction.handle_install_snapshot(n2, SECOND)
@@ -70,7 +70,7 @@ def test_a_chunk_of_a_deposed_leader_is_refused_although_it_is_the_next_one():
 
 @pytest.mark.rule("F13.2", "F13.3", "F13.4")
 def test_chunks_are_stored_one_after_the_other():
-    """F13.2, 3, 4: The first chunk creates the snapshot. After each, the follower answers how much it has stored."""
+    """F13.2, 3, 4: The first chunk creates the snapshot, and each reply says how many bytes are stored."""
     n2 = server(1, id="n2", current_term=3)
 
     reply = compaction.handle_install_snapshot(n2, FIRST)
@@ -99,7 +99,7 @@ def test_chunks_are_stored_one_after_the_other():
     + [(11, 2, True)],
 )
 def test_after_a_lost_or_repeated_chunk_the_follower_says_where_to_continue(bytes_stored, number, is_next):
-    """F13.3: The follower stores only the next chunk. A repeated first one does not make it begin again (F13.5)."""
+    """F13.3: A follower stores only the chunk that comes next, and tells the leader where to continue."""
     n2, request = receiving(1, bytes_stored=bytes_stored), CHUNKS[number]
 
     reply = compaction.handle_install_snapshot(n2, request)
@@ -193,7 +193,7 @@ def test_a_partial_snapshot_is_forgotten_when_it_is_installed_or_damaged():
 
 @pytest.mark.rule("F13.6")
 def test_entries_after_the_snapshot_are_kept_when_its_last_entry_is_in_the_log():
-    """F13.6: If the log has an entry with the index and term of the snapshot's last one, it keeps those that follow."""
+    """F13.6: A follower installs a snapshot up to entry 5, which its log contains, and keeps entries 6 and 7."""
     n2 = server(1, 1, 2, 2, 2, 2, 3, id="n2", commit_index=2)
 
     retained = compaction.install_snapshot(n2, snapshot_up_to(5, 2))

@@ -103,7 +103,7 @@ def test_all_that_is_not_on_disk_is_written_and_then_it_is_saved():
 
 @pytest.mark.rule("F2.State.4")
 def test_a_server_that_restarts_does_not_know_what_is_committed():
-    """F2.State.4, 5: commit_index and last_applied begin at 0, whatever the disk stores."""
+    """F2.State.4, 5: After a restart, commit_index and last_applied are 0, however many entries the disk stores."""
     log = log_of(1, 2)
 
     n1 = State("n1", ("n1", "n2", "n3"), current_term=2, log=log)

@@ -171,7 +171,7 @@ def test_a_snapshot_has_a_readable_record_for_each_key():
 
 @pytest.mark.rule("S7.7")
 def test_a_snapshot_has_the_state_of_the_moment_when_it_was_taken():
-    """S7.7: The server executes commands while another thread reads the records. They don't change."""
+    """S7.7: A snapshot keeps the state of the moment when it was taken, even while later commands are applied."""
     store, append = store_with(x="1", y="2"), state_machine.append_command("y", "!")
     put, delete = state_machine.put_command("z", "3"), state_machine.delete_command("x")
 

@@ -115,7 +115,7 @@ def test_stepping_down_within_a_term_keeps_the_vote_and_forgets_the_followers(dr
 
 @pytest.mark.rule("F2.RequestVote.1")
 def test_a_vote_request_with_a_stale_term_is_rejected_with_the_current_one():
-    """F2.RequestVote.1: A server refuses a candidate of an older term, and tells it the newer one."""
+    """F2.RequestVote.1: A server rejects a candidate of an older term, and tells it the newer one."""
     n1, request = server(1, current_term=3), request_vote("n3", term=2)
 
     reply = election.handle_request_vote(n1, request)
@@ -126,7 +126,7 @@ def test_a_vote_request_with_a_stale_term_is_rejected_with_the_current_one():
 
 @pytest.mark.rule("F2.AppendEntries.1")
 def test_a_request_with_a_stale_term_is_rejected_with_the_current_one():
-    """F2.AppendEntries.1: A server refuses a leader of an older term, and tells it the newer one."""
+    """F2.AppendEntries.1: A server rejects a leader of an older term, and tells it the newer one."""
     n1, request = server(1, current_term=3), append_entries(2, term=2, prev=(1, 1))
 
     reply = replication.handle_append_entries(n1, request)

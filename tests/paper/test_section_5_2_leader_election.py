@@ -107,7 +107,7 @@ def test_a_candidate_wins_with_the_votes_of_a_majority_of_the_full_cluster(serve
 
 @pytest.mark.rule("F2.Candidates.2")
 def test_the_vote_that_completes_a_majority_makes_the_candidate_leader():
-    """F2.Candidates.2: The candidate counts each vote when it arrives. It does not wait for the other answers."""
+    """F2.Candidates.2: A candidate becomes leader with the third of five votes, without waiting for the others."""
     n1 = candidate(1, servers=FIVE, current_term=2)
     request, granted = request_vote("n1", term=2), RequestVoteReply(term=2, vote_granted=True)
 
@@ -239,7 +239,7 @@ def test_votes_that_are_split_elect_no_leader():
 
 @pytest.mark.rule("F2.Candidates.1.1")
 def test_after_a_split_vote_the_next_election_has_a_new_term():
-    """F2.Candidates.1.1: In a new term, every server has a new vote. So the other candidate can vote, too."""
+    """F2.Candidates.1.1: After a split vote, n1 starts a new term, in which even its rival n2 can vote for it."""
     n1 = candidate(1, id="n1", servers=FOUR, current_term=2, votes={"n2": False, "n3": True, "n4": False})
     n2 = candidate(1, id="n2", servers=FOUR, current_term=2, votes={"n1": False, "n3": False, "n4": True})
 

@@ -13,7 +13,7 @@ from raft_threads.messages import AppendEntriesReply
 
 @pytest.mark.rule("F2.Leaders.3.2")
 def test_the_leader_retries_with_earlier_entries_until_the_follower_agrees():
-    """F2.Leaders.3.2: After a refusal, the leader decrements next_index, and sends entries from there."""
+    """F2.Leaders.3.2: After a rejection, the leader decrements next_index, and sends entries from there."""
     n1, n2 = leader(1, 1, 1, 4, 4), server(1, 1, 1, 4, id="n2", current_term=1)
     request, refusal = append_entries(term=4, prev=(5, 4)), AppendEntriesReply(4, False, None, 5)
 
@@ -34,7 +34,7 @@ def test_the_leader_retries_with_earlier_entries_until_the_follower_agrees():
 @pytest.mark.rule("F2.Leaders.3.2")
 @pytest.mark.parametrize("conflict_index", [None, 0])
 def test_next_index_never_falls_below_the_first_entry(conflict_index):
-    """F2.Leaders.3.2: All logs match at index 0, so no sound follower refuses it. next_index is at least 1."""
+    """F2.Leaders.3.2: All logs match at index 0, so no sound follower rejects it. next_index is at least 1."""
     n1 = leader(1, 1, current_term=2, next_index={"n2": 1})
     request, refusal = append_entries(term=2), AppendEntriesReply(2, False, None, conflict_index)
 
@@ -46,7 +46,7 @@ def test_next_index_never_falls_below_the_first_entry(conflict_index):
 @pytest.mark.beyond_the_paper
 @pytest.mark.rule("F2.Leaders.3.2")
 def test_a_refusal_of_an_earlier_probe_is_ignored():
-    """F2.Leaders.3.2: If next_index has changed since the request, a late refusal does not change it again."""
+    """F2.Leaders.3.2: If next_index has changed since the request, a late rejection does not change it again."""
     n1 = leader(1, 1, 1, 1, next_index={"n2": 2})
     late, refusal = append_entries(term=1, prev=(4, 1)), AppendEntriesReply(1, False, None, 1)
 

@@ -70,7 +70,7 @@ def test_a_leader_whose_disk_completes_the_majority_commits():
     ids=["matching logs", "leftover entries", "a rejected message"],
 )
 def test_a_follower_commits_what_its_leader_has_committed_up_to_the_last_new_entry(prev, leader_commit, commit_index):
-    """F2.AppendEntries.5: Later entries may be left over from an earlier leader. A refused message commits nothing."""
+    """F2.AppendEntries.5: A follower commits only as far as it knows that its log matches the leader's."""
     n2 = server(1, 2, 2, 2, id="n2", current_term=3)
     request = append_entries(term=3, prev=prev, leader_commit=leader_commit)
 

@@ -29,7 +29,7 @@ def test_a_leader_appends_a_command_with_its_term_at_the_next_index():
 
 @pytest.mark.rule("F2.Leaders.3")
 def test_a_leader_sends_a_follower_the_entries_from_its_next_index_on():
-    """F2.Leaders.3: The AppendEntries has the entries from next_index on, and says which entry comes before them."""
+    """F2.Leaders.3: An AppendEntries carries the entries from next_index on, and names the entry before them."""
     n1 = leader(1, 1, 2, 2, commit_index=2, next_index={"n2": 3})
 
     request = replication.append_entries_request(n1, "n2", max_entries=10, max_bytes=10_000)
@@ -84,7 +84,7 @@ def test_a_message_carries_a_limited_number_of_entries_and_bytes_but_always_one_
     ids=["a gap", "another term", "the same entry", "before the first entry"],
 )
 def test_a_follower_refuses_a_heartbeat_unless_it_has_the_entry_before_it(prev, fits):
-    """F2.AppendEntries.2: A follower refuses an AppendEntries unless its log has the entry that comes before."""
+    """F2.AppendEntries.2: A follower rejects an AppendEntries unless its log has the entry that comes before."""
     n2 = server(1, 1, id="n2", current_term=3)
     request = append_entries(term=3, prev=prev)
 
@@ -101,7 +101,7 @@ def test_a_follower_refuses_a_heartbeat_unless_it_has_the_entry_before_it(prev, 
     ids=["a gap", "another term", "the same entry"],
 )
 def test_a_follower_refuses_entries_unless_it_has_the_one_before_them(prev, terms):
-    """F2.AppendEntries.2: If the entry before them is missing, or has another term, no new entry is appended."""
+    """F2.AppendEntries.2: A follower appends new entries only if its log contains the entry just before them."""
     n2 = server(1, 1, id="n2", current_term=3)
     request = append_entries(3, term=3, prev=prev)
 
@@ -115,7 +115,7 @@ def test_a_follower_refuses_entries_unless_it_has_the_one_before_them(prev, term
 
 @pytest.mark.rule("F2.AppendEntries.3")
 def test_a_conflicting_entry_and_all_that_follow_it_are_deleted():
-    """F2.AppendEntries.3: An entry with another term than the leader's is deleted, and all that follow it."""
+    """F2.AppendEntries.3: A follower deletes an entry whose term differs from the leader's, and all later ones."""
     n2 = server(1, 1, 2, 2, 2, id="n2", current_term=3)
     entry_2 = n2.log.entry_at(2)
     request = append_entries(1, 3, term=3, prev=(1, 1))
@@ -228,7 +228,7 @@ def test_entries_after_the_committed_ones_may_be_replaced(current_term):
 
 
 def test_a_deposed_leaders_contradiction_is_just_stale():
-    """F2.AppendEntries.1: A leader of an older term is refused for its term."""
+    """F2.AppendEntries.1: A leader of an older term is rejected for its term."""
     n1 = server(1, 3, current_term=3, commit_index=2)
     request = append_entries(2, term=2, prev=(1, 1))
 

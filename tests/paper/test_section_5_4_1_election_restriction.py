@@ -12,7 +12,7 @@ from raft_threads.messages import RequestVote
 
 @pytest.mark.rule("F2.RequestVote.2", "F2.RequestVote.2.2")
 def test_a_voter_denies_its_vote_to_a_candidate_with_an_older_log():
-    """F2.RequestVote.2: A voter refuses a candidate with an older log. It adopts the term, and may vote for another."""
+    """F2.RequestVote.2: A server denies its vote to a candidate whose log is less up-to-date than its own."""
     n1 = server(1, 2, current_term=2)
     request = RequestVote(term=3, candidate_id="n2", last_log_index=5, last_log_term=1)
 

@@ -129,7 +129,7 @@ def test_answers_of_servers_that_vote_end_no_round():
     "caught_up, begins", [((), False), (("n4",), False), (("n4", "n5"), True)], ids=["neither", "one of two", "both"]
 )
 def test_joint_consensus_begins_when_all_new_servers_have_caught_up(caught_up, begins):
-    """S6.9: When the new servers have caught up, the change can proceed."""
+    """S6.9: The leader adds n4 and n5, and appends C_old,new only when both have caught up."""
     n1 = catching_up("n4", "n5", match_index={"n4": 2, "n5": 2}, caught_up=set(caught_up))
 
     membership.begin_joint_consensus_if_caught_up(n1)

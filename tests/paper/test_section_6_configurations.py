@@ -29,7 +29,7 @@ def subsets_of(*servers):
     ids=["only C_old", "only C_new", "three of five", "two of each", "n3 counts in both"],
 )
 def test_joint_consensus_needs_a_majority_of_each_configuration(servers, decide):
-    """S6.4: Of the servers of C_old and of those of C_new, two each must agree. n3 belongs to both."""
+    """S6.4: A decision needs two of the three servers of C_old, and two of the three servers of C_new."""
     is_majority = C_OLD_NEW.is_majority(servers)
 
     assert is_majority == decide

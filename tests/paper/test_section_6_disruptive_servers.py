@@ -17,7 +17,7 @@ LEAVING = joint(THREE, ("n2", "n3"))
 @pytest.mark.rule("S6.12")
 @pytest.mark.parametrize("hears_from_leader", [True, False])
 def test_a_server_that_hears_from_a_leader_disregards_requests_for_votes(hears_from_leader):
-    """S6.12: A removed server gets no heartbeats, and starts elections. The others ignore it while they hear any."""
+    """S6.12: A removed server starts elections, but the others ignore it as long as they hear from a leader."""
     request = request_vote("n9", term=9)
 
     disregards = membership.disregards(request, hears_from_leader)
@@ -68,7 +68,7 @@ def test_a_request_that_was_disregarded_counts_neither_for_nor_against_the_candi
 @pytest.mark.rule("S6.3")
 @pytest.mark.parametrize("id, may_start", [("n1", True), ("n4", True), ("n5", False)])
 def test_a_server_of_either_configuration_may_start_an_election_in_joint_consensus(id, may_start):
-    """S6.3: n1 is only in C_old, and n4 only in C_new."""
+    """S6.3: In joint consensus, n1 (only in C_old) and n4 (only in C_new) may start elections. An outsider may not."""
     state = configured(joint(THREE, ("n4",)), id=id)
 
     may_start_election = membership.may_start_election(state)

@@ -114,7 +114,7 @@ def test_a_leader_forgets_what_it_knew_of_a_removed_server():
 @pytest.mark.rule("S6.10")
 @pytest.mark.parametrize("commit_index, role", [(1, Role.LEADER), (2, Role.FOLLOWER)], ids=["not yet", "committed"])
 def test_a_leader_that_is_not_in_c_new_steps_down_once_that_is_committed(commit_index, role):
-    """S6.10: Until then, the leader manages a cluster that does not include itself."""
+    """S6.10: A leader that C_new removes keeps leading until C_new is committed, and then steps down."""
     n1 = leader(1, commit_index=commit_index, latest=WITHOUT_N1)
 
     membership.step_down_if_removed(n1)
@@ -128,7 +128,7 @@ def test_a_leader_that_is_not_in_c_new_steps_down_once_that_is_committed(commit_
     "stored, commit_index", [({"n1": 2, "n2": 2}, 0), ({"n2": 2, "n3": 2}, 2)], ids=["the leader and n2", "n2 and n3"]
 )
 def test_a_leader_that_is_not_in_c_new_does_not_count_itself(stored, commit_index):
-    """S6.11: The leader replicates log entries, but does not count itself in majorities."""
+    """S6.11: A leader that C_new removes replicates entries, but does not count its own copy of them."""
     n1 = leader(1, latest=WITHOUT_N1, match_index=stored)
 
     replication.advance_commit_index(n1)

@@ -136,7 +136,7 @@ def test_without_entries_in_its_log_a_new_leader_continues_after_the_last_includ
     ids=["before the change", "at the change", "after the change"],
 )
 def test_a_snapshot_has_the_configuration_that_was_the_latest_there(last_applied, latest):
-    """S7.3: The configuration that the server uses now may be later. It may be rolled back."""
+    """S7.3: A snapshot stores the configuration as of its last entry, not an earlier or a later one."""
     n1 = configured(LATER, after=(5, 1))
     n1.log.append(entries_of(2, first_index=7)[0])
     n1.last_applied = last_applied
@@ -164,7 +164,7 @@ def test_a_new_server_takes_no_snapshot_before_it_knows_which_configuration_belo
 @pytest.mark.rule("S7.5")
 @pytest.mark.parametrize("draw, next_index, needs", [(leader, 5, True), (leader, 6, False), (server, 5, False)])
 def test_a_follower_needs_the_snapshot_when_its_next_entry_is_discarded(draw, next_index, needs):
-    """S7.5: The leader has entries from 6 on. A server that does not lead sends no snapshot."""
+    """S7.5: A leader whose log starts at entry 6 sends its snapshot to a follower that needs entry 5."""
     n1 = draw(3, after=(5, 3))
     n1.next_index = {"n2": next_index}
 
@@ -195,7 +195,7 @@ def test_a_leader_backs_up_to_its_snapshot_and_past_it_if_the_follower_is_that_f
 @pytest.mark.rule("S7.6")
 @pytest.mark.parametrize("more, is_due", [(0, True), (1, False)])
 def test_a_snapshot_is_due_when_the_log_reaches_a_fixed_size_in_bytes(more, is_due):
-    """S7.6: Snapshots that are too frequent waste disk bandwidth, and rare ones waste storage."""
+    """S7.6: A snapshot is due when the log reaches a fixed size in bytes, and not one byte earlier."""
     n1 = server(1, 1, 1, commit_index=3, last_applied=3)
     threshold = n1.log.size_bytes + more
 

@@ -26,7 +26,7 @@ def test_a_new_leader_appends_a_no_op_of_its_term():
 
 @pytest.mark.rule("S8.7")
 def test_the_no_op_commits_what_earlier_leaders_left_behind():
-    """S8.7: With the no-op, all earlier entries are committed (F2.Leaders.4)."""
+    """S8.7: When a new leader commits its no-op, it also commits the entries of earlier terms (F2.Leaders.4)."""
     n1 = candidate(1, 2, current_term=3, votes={"n2": True})
     request, reply = append_entries(3, term=3, prev=(2, 2)), AppendEntriesReply(term=3, success=True)
 
@@ -41,7 +41,7 @@ def test_the_no_op_commits_what_earlier_leaders_left_behind():
 @pytest.mark.rule("S8.6")
 @pytest.mark.parametrize("commit_index, index", [(0, 3), (2, 3), (3, 3), (4, 4)])
 def test_before_its_no_op_is_committed_a_leader_cannot_know_what_is_committed_and_waits_for_that(commit_index, index):
-    """S8.6: Entry 3 is the first one of the leader's term. Once it is committed, so are all earlier ones."""
+    """S8.6: A new leader answers no read until entry 3, the first one of its own term, is committed."""
     n1 = leader(1, 1, 2, 2, commit_index=commit_index)
 
     read_index = reads.read_index(n1)
@@ -79,7 +79,7 @@ def test_a_read_waits_until_the_state_machine_has_advanced_so_far(last_applied, 
     ids=["no answer", "one answer", "one answer is old", "two answers", "a later round"],
 )
 def test_a_read_is_answered_after_a_majority_has_answered_heartbeats_sent_after_it_arrived(answered, is_confirmed):
-    """S8.8: The read needs round 2. With n2 and n3, the leader is a majority. Later rounds count, and earlier don't."""
+    """S8.8: A read waits until a majority has answered heartbeats that were sent after the read arrived."""
     n1 = leader(1, servers=FIVE, commit_index=1, last_applied=1)
     n1.reads.newest, n1.reads.answered = 3, answered
 

@@ -46,7 +46,7 @@ def test_without_a_session_a_command_that_is_sent_again_is_executed_twice():
 
 @pytest.mark.rule("S8.5")
 def test_a_command_that_is_sent_again_gets_the_first_answer_and_is_not_executed_again():
-    """S8.5: The state machine remembers the latest answers of each client."""
+    """S8.5: A command that arrives twice is executed once, and gets the same answer both times."""
     store, request = KeyValueStore(), session_entry(client=1, sequence=1)
     sessions = sessions_of(store, 1)
 

@@ -48,6 +48,15 @@ def marked_tests() -> dict[str, list[str]]:
     return found
 
 
+def sentence_of(test: str) -> str:
+    """Return what a test says: the first paragraph of its docstring, without the ids and sections before it."""
+    file, _, name = test.partition("[")[0].partition("::")
+    module = ast.parse((ROOT / file).read_text(encoding="utf-8"))
+    function = next(each for each in module.body if isinstance(each, ast.FunctionDef) and each.name == name)
+    says = " ".join((ast.get_docstring(function) or "").partition("\n\n")[0].split())
+    return says.partition(": ")[2] or says
+
+
 def place_of(dotted: str) -> Place:
     """Return the place of the function, method or class with a dotted name. Raises AttributeError if there is none."""
     value = resolve(dotted)

@@ -1,18 +1,26 @@
 """Two more commands for pdb, in the words of the paper: `when S3 becomes leader`, and `back` to the stop before.
 
-The file `.pdbrc` at the top of the project adds them to every pdb that starts there.
+The file `.pdbrc` at the top of the project adds them to every pdb that starts there. Such a pdb also has a
+`cluster` at every prompt, and knows `stop_for RULE`, which `run_demo.py step` types for the user.
 """
 
 from __future__ import annotations
 
+import bdb
 import builtins
 import os
 import pdb
 import sys
 from pkgutil import resolve_name
-from typing import Any
+from traceback import walk_stack, walk_tb
+from types import FrameType
+from typing import TYPE_CHECKING, Any, Optional
 
 from raft_threads.server.system.platforms import become
+
+# `python3 -m pdb` loads this module before every program, so the rule book is imported only where it is needed.
+if TYPE_CHECKING:
+    from raft_threads.learn.rules.stops import Stop
 
 # The rules that a server follows at each moment. Their first parameter is its `state`.
 MOMENTS = {
@@ -58,10 +66,23 @@ def changes_something(line: str) -> bool:
     return line != "" and line.split()[0] not in LOOKS and not line.startswith("_pdbcmd")
 
 
+def running_test() -> Optional[FrameType]:
+    """Return the frame of the test that is running, if there is one. It may be in another thread."""
+    frames = (frame for innermost in sys._current_frames().values() for frame, _ in walk_stack(innermost))
+    return next((frame for frame in frames if frame.f_code.co_name.startswith("test_")), None)
+
+
 class Words(pdb.Pdb):
     """pdb with the two commands."""
 
+    # The breakpoints of the last `when`, and the test that must not end without a stop.
     _of_when: tuple[int, ...] = ()
+    _test: Optional[FrameType] = None
+    # The stop that `stop_for` waits for, and its breakpoint.
+    _awaited: Optional[tuple[Stop, bdb.Breakpoint]] = None
+    # What to print before pdb says where it has stopped.
+    _news = ""
+    _has_failed = False
 
     def do_when(self, what: str) -> Any:
         """when SERVER MOMENT
@@ -72,12 +93,25 @@ class Words(pdb.Pdb):
         if moment not in MOMENTS:
             self.error(f"which moment? For example: when S3 {', when S3 '.join(MOMENTS)}")
             return None
-        servers = getattr(getattr(builtins, "cluster", None), "servers", [server])
+        if self._has_failed:
+            self.error("the program has failed, and can't continue. To stop earlier in a test, use pytest --trace")
+            return None
+        servers = getattr(getattr(builtins, "cluster", None), "servers", None) or [server]
         if server.lower() not in [each.lower() for each in servers]:
             self.error(f"there is no server {server}, only {', '.join(servers)}")
             return None
         self._of_when = tuple(self._stop_in(rule, server) for rule in MOMENTS[moment])
+        self._test = running_test()
+        if self._test is not None:
+            self._test.f_trace = self.trace_dispatch
         return self.do_continue("")
+
+    def dispatch_return(self, frame: FrameType, arg: Any) -> Any:
+        """Stop at the end of the test if the moment of a `when` has not come. Otherwise the next test would start."""
+        if self._of_when and frame is self._test:
+            self._news = "The test is over, and that moment did not come. `back` returns to the stop before."
+            self.set_step()
+        return super().dispatch_return(frame, arg)
 
     def _stop_in(self, rule: str, server: str) -> int:
         """Set a breakpoint in the first line of a rule, for one server. Return its number."""
@@ -87,6 +121,57 @@ class Words(pdb.Pdb):
         file, line = code_of(function).co_filename, first_line_of_body(function)
         self.set_break(file, line, cond=f"state.id.lower() == {server.lower()!r}")
         return int(self.get_breaks(file, line)[-1].number)
+
+    def do_stop_for(self, rule_id: str) -> None:
+        """stop_for RULE
+
+        In the test that `step` opens for a rule, stop at the call where the rule decides, and explain that call.
+        """
+        from raft_threads.learn.rules.find_code_and_tests import ROOT, place_of
+        from raft_threads.learn.rules.stops import STOPS
+
+        stop = STOPS.get(rule_id)
+        if stop is None:
+            self.error("which rule? For example: stop_for F2.Leaders.4")
+            return
+        place = place_of(stop.function)
+        file = self.canonic(str(ROOT / place.path))
+        self.set_break(file, place.breakpoint, cond=stop.when)
+        self._awaited = (stop, self.get_breaks(file, place.breakpoint)[-1])
+
+    def _note_arrival(self, frame: FrameType) -> None:
+        """If `frame` is the call that `stop_for` waits for, remove its breakpoint, and describe the call."""
+        if self._awaited is None:
+            return
+        from raft_threads.learn.rules.describe_stop import description
+
+        stop, point = self._awaited
+        is_there = (self.canonic(frame.f_code.co_filename), frame.f_lineno) == (point.file, point.line)
+        if is_there and stop.is_at(frame.f_globals, frame.f_locals):
+            self.clear_bpbynumber(point.number)
+            self._awaited = None
+            self._news = "\n".join(["", *description(stop, frame.f_globals, frame.f_locals), ""])
+
+    def interaction(self, frame: Optional[FrameType], error: Any = None, *more: Any) -> None:
+        """Open a prompt. If no simulated cluster runs, `cluster` stands for the states in the variables."""
+        from raft_threads.learn.rules.servers_on_the_stack import ServersOnTheStack
+        from raft_threads.learn.simulation.debuggers import known_at_every_prompt
+
+        self._has_failed = frame is None
+        if frame is None:
+            frames = [each for each, _ in walk_tb(getattr(error, "__traceback__", error))]
+        else:
+            frames = [frame, *(each for each, _ in walk_stack(frame))]
+            self._note_arrival(frame)
+        with known_at_every_prompt(getattr(builtins, "cluster", None) or ServersOnTheStack(frames)):
+            super().interaction(frame, error, *more)
+
+    def print_stack_entry(self, *details: Any, **more: Any) -> None:
+        """Print the news first. Any earlier, pytest would still be capturing the output."""
+        news, self._news = self._news, ""
+        if news:
+            self.message(news)
+        super().print_stack_entry(*details, **more)
 
     def do_back(self, _: str) -> None:
         """back

@@ -64,7 +64,7 @@ def sheet(rule: Rule) -> list[str]:
     lines = [*statement(rule), "", f"{place.path}, line {place.line}", "", *indented(place.text), ""]
     if tests:
         lines += [
-            "To step through it in the first of its tests:",
+            "To step through it, in a test whose outcome it decides:",
             f"{MARGIN}{hint('step', rule.id)}",
             "",
             "Its tests:",

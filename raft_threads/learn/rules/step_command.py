@@ -1,4 +1,4 @@
-"""`run_demo.py step F2.Leaders.4`: pdb in the first line of a rule, in the test that tests it."""
+"""`run_demo.py step F2.Leaders.4`: pdb in a test, at the call where a rule decides the outcome."""
 
 from __future__ import annotations
 
@@ -6,17 +6,17 @@ import os
 import sys
 
 from raft_threads.cli.hints import NEEDS_CHECKOUT, prog
-from raft_threads.cli.paragraphs import wrapped
-from raft_threads.learn.rules.find_code_and_tests import ROOT, marked_tests, place_of
+from raft_threads.learn.rules.find_code_and_tests import ROOT, marked_tests
 from raft_threads.learn.rules.find_pytest import PytestMissing, python_with_pytest
 from raft_threads.learn.rules.pdb_commands import VARIABLE
 from raft_threads.learn.rules.rule_command import one_rule
+from raft_threads.learn.rules.stops import STOPS
 from raft_threads.server.system.platforms import become
 
 
 def main(argv: list[str]) -> int:
-    """Open pdb in the first line of a rule."""
-    purpose = "Open pdb in the first line of a rule of the paper, in the test that tests it."
+    """Open pdb at a rule's stop."""
+    purpose = "Open pdb in a test, at the call where a rule decides the outcome."
     rule = one_rule("step", f"{purpose} This {NEEDS_CHECKOUT}.", argv)
     if rule is None:
         return 0
@@ -28,12 +28,7 @@ def main(argv: list[str]) -> int:
     except PytestMissing as error:
         print(f"{prog('step')}: {error}", file=sys.stderr)
         return 1
-    place, test = place_of(rule.function), marked_tests()[rule.id][0]
-    print(
-        "\n".join([rule.id, *wrapped(rule.says), "", "s and n: the next line; back: the stop before; q: quit"]),
-        flush=True,
-    )
-    os.environ[VARIABLE] = f"b {ROOT / place.path}:{place.breakpoint}\nc"
+    os.environ[VARIABLE] = f"stop_for {rule.id}\nc"
     os.chdir(ROOT)
     options = ["-q", "-s", "--trace", "--timeout=0", "-p", "no:cacheprovider"]
-    become([python, "-m", "pytest", *options, test])
+    become([python, "-m", "pytest", *options, STOPS[rule.id].test_id])

@@ -64,6 +64,7 @@ def pdb_knows_threads(scheduler: Scheduler) -> Iterator[None]:
         for make in (set_trace, _set_stopinfo, stop_here, get_stack):
             replacements.enter_context(replaced(bdb.Bdb, make.__name__, make))
         replacements.enter_context(replaced(pdb.Pdb, "interaction", announcing(scheduler)))
+        replacements.enter_context(replaced(pdb.Pdb, "print_stack_entry", print_stack_entry))
         if sys.gettrace() is None and bdb.Breakpoint.bplist:
             stop_at_breakpoints(pdb.Pdb(readrc=False), bdb.Breakpoint.bplist)
         yield
@@ -180,7 +181,7 @@ def get_stack(original: Any) -> Any:
 
 
 def announcing(scheduler: Scheduler) -> Callable[[Any], Any]:
-    """Return a method that opens a prompt, counts it, and first prints its thread and time, if they have changed."""
+    """Return a method that opens a prompt, counts it, and notes its thread and time, if they have changed."""
     announced = [""]
 
     def interaction(original: Any) -> Any:
@@ -190,7 +191,7 @@ def announcing(scheduler: Scheduler) -> Callable[[Any], Any]:
                 whose = f"{failed_in(scheduler, error) or current.name} at {scheduler.now_ns / SECOND:.6f} s"
                 if [whose] != announced:
                     announced[:] = [whose]
-                    debugger.message(whose)
+                    debugger.announcement = whose
             OpenPrompts.count += 1
             try:
                 original(debugger, frame, error, *more)
@@ -200,6 +201,18 @@ def announcing(scheduler: Scheduler) -> Callable[[Any], Any]:
         return announce_and_interact
 
     return interaction
+
+
+def print_stack_entry(original: Any) -> Any:
+    """Name the thread just before the place of a stop. Any earlier, pytest may still be capturing the output."""
+
+    def announce_and_print(debugger: Any, *details: Any, **more: Any) -> None:
+        announcement = vars(debugger).pop("announcement", "")
+        if announcement:
+            debugger.message(announcement)
+        original(debugger, *details, **more)
+
+    return announce_and_print
 
 
 def failed_in(scheduler: Scheduler, error: Any) -> str:

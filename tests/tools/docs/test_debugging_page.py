@@ -40,7 +40,8 @@ def test_what_the_page_says_can_be_typed_and_is_answered_as_it_says(command: str
     exchanges = re.findall(r"^\(Pdb\) (.*)\n((?:(?!\(Pdb\)).*\n)*)", sessions, re.MULTILINE)
     assert len(exchanges) > 3 and exchanges[-1][0] == "q"
     with Terminal([sys.executable, *shlex.split(command)]) as terminal:
-        terminal.prompt()
+        first, before = without_what_changes(terminal.prompt()), without_what_changes(sessions.partition("(Pdb)")[0])
+        assert doctest.OutputChecker().check_output(before or "...", first, LEAVE_OUT), f"it begins with:\n{first}"
         for typed, expected in exchanges:
             if typed == "q":
                 terminal.type(typed)

@@ -13,8 +13,8 @@ from typing import Callable
 import pytest
 
 from raft_threads.learn.rules import RULES, resolve
-from raft_threads.learn.rules.find_code_and_tests import marked_tests
 from raft_threads.learn.rules.play_schedule import first_loss, run
+from raft_threads.learn.rules.stops import STOPS
 from raft_threads.replication import advance_commit_index
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -34,13 +34,15 @@ def test_without_the_rule_its_property_is_lost_and_with_it_the_same_run_ends_wel
 
 
 @pytest.mark.timeout(600)
-def test_without_a_rule_one_of_its_tests_fails(tmp_path: Path, record_property: Callable[[str, object], None]) -> None:
-    """For all rules; and the score. The first test of each calls the function at which `rule` sets a breakpoint."""
+def test_each_rule_decides_its_test_at_the_call_where_step_stops(
+    tmp_path: Path, record_property: Callable[[str, object], None]
+) -> None:
+    """The test passes as it is, fails if that call alone goes wrong, and fails without the rule. And the score."""
+    assert list(STOPS) == list(RULES)
     output = tmp_path / "red.json"
-    files = {test.partition("::")[0] for tests in marked_tests().values() for test in tests}
     done = subprocess.run(
-        [sys.executable, "-m", "pytest", "-q", "-p", "red_tests", "-p", "no:cacheprovider", "--tb=no"]
-        + ["--red-tests", str(output), "-m", "rule and not soak", *files],
+        [sys.executable, "-m", "pytest", "-q", "-p", "red_tests", "-p", "no:cacheprovider", "--processes=1"]
+        + [f"--red-tests={output}", *{stop.test_id for stop in STOPS.values()}],
         cwd=ROOT,
         env={**os.environ, "PYTHONPATH": str(ROOT / "tests" / "helpers")},
         stdout=subprocess.PIPE,
@@ -48,15 +50,17 @@ def test_without_a_rule_one_of_its_tests_fails(tmp_path: Path, record_property: 
         text=True,
     )
     assert output.exists(), done.stdout
-    tested = json.loads(output.read_text())
-    untested = [name for name in RULES if tested[name][0] is None]
+    for name, runs in json.loads(output.read_text()).items():
+        assert runs["sound"] == "", name
+        assert runs["printed"], f"the test of {name} does not reach its stop"
+        assert runs["wrong call"], f"the call at which {name} stops does not decide its test"
+        assert not runs["wrong call"].startswith(("TypeError", "NameError")), f"the wrong call of {name} can't run"
+        assert runs["left out"], f"the test of {name} passes without the rule"
     record_property(
         "score",
-        f"{len(RULES)} rules: without {len(RULES) - len(untested)} of them one of their tests fails; without "
+        f"{len(RULES)} rules: without {len(RULES)} of them one of their tests fails; without "
         f"{len(SHOWN)} a run shows the damage; not without {', '.join(name for name in RULES if name not in SHOWN)}",
     )
-    assert not untested
-    assert not [name for name, (_, first_reaches) in tested.items() if not first_reaches]
 
 
 def test_a_rule_is_left_out_for_a_while_only() -> None:

@@ -1,5 +1,6 @@
 """`run_demo.py step` opens pdb in a rule. There, `back` and `when` go where they say; also in `python3 -m pdb`."""
 
+import io
 import re
 import sys
 
@@ -9,9 +10,10 @@ from processes import ROOT
 from terminals import Terminal
 
 from raft_threads import election
-from raft_threads.learn.rules import step_command
+from raft_threads.learn.rules import RULES, step_command
 from raft_threads.learn.rules.find_code_and_tests import place_of
-from raft_threads.learn.rules.pdb_commands import changes_something
+from raft_threads.learn.rules.pdb_commands import Words, changes_something
+from raft_threads.learn.rules.stops import STOPS
 from raft_threads.state import Role
 
 
@@ -21,13 +23,64 @@ def place_in(text):
     return function, int(line)
 
 
-def test_step_stops_in_the_first_line_of_a_rule_and_back_leads_to_the_first_stop_in_the_test():
-    """`back` to a stop in a rule is on docs/debugging.md, and so tried there."""
+def test_step_stops_at_the_call_that_decides_and_when_stays_in_the_test():
+    """The first call asks for a free vote, and the second one decides. `back` in a rule is on docs/debugging.md."""
     first = place_of("raft_threads.election.has_not_voted_for_another").breakpoint
     with Terminal([sys.executable, "run_demo.py", "step", "f2.requestvote.2.1"]) as terminal:
-        assert place_in(terminal.prompt()) == ("has_not_voted_for_another", first)
+        printed = terminal.prompt()
+        assert place_in(printed) == ("has_not_voted_for_another", first)
+        assert "first come, first served" in printed
+        assert "state.voted_for = n2\n   candidate_id    = n3\n" in printed
+        assert "n1: voted_for n2" in terminal.ask("cluster.show()")
+        assert "there is no server S3, only n1" in terminal.ask("when S3 becomes leader")
+        at_the_end = terminal.ask("when n1 becomes leader")
+        assert "that moment did not come" in at_the_end and place_in(at_the_end)[0].startswith("test_")
+        assert "candidate_id    = n3" in terminal.ask("back")
         assert place_in(terminal.ask("back"))[0].startswith("test_")
         assert "this is the first stop" in terminal.ask("back")
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("name", RULES)
+def test_step_reaches_the_stop_of_every_rule_and_the_test_then_passes(name):
+    """The default run checks all stops without pdb: test_rules_left_out.py."""
+    stop = STOPS[name]
+    with Terminal([sys.executable, "run_demo.py", "step", name]) as terminal:
+        printed = terminal.prompt()
+        assert " ".join(stop.point.split()) in " ".join(printed.split())
+        assert place_in(printed)[1] == place_of(stop.function).breakpoint
+        assert "***" not in terminal.ask("cluster.show()")
+        terminal.type("c")
+        assert terminal.end() == 0, terminal.text
+
+
+def test_under_trace_a_stop_names_its_thread_although_pytest_captures_the_output():
+    test = STOPS["F2.Candidates.1"].test_id
+    with Terminal([sys.executable, "-m", "pytest", "--trace", "-p", "no:cacheprovider", test]) as terminal:
+        terminal.prompt()
+        terminal.ask("b raft_threads/election.become_leader")
+        assert re.search(r"^n\d/peer-n\d at [\d.]+ s\n> ", terminal.ask("c"), re.MULTILINE)
+        assert "waiting for something to do" in terminal.ask("cluster.show()")
+        assert "that moment did not come" in terminal.ask("when n2 becomes candidate")
+
+
+def test_after_a_failure_cluster_shows_the_servers_of_the_test_and_when_says_that_it_is_too_late():
+    """This is the prompt of `pytest --pdb`."""
+    output = io.StringIO()
+    debugger = Words(stdin=io.StringIO("p cluster.picture()\nwhen n2 becomes leader\nq\n"), stdout=output, readrc=False)
+    debugger.use_rawinput = False
+
+    def failing():
+        servers = {"n2": leader(1, 2, id="n2")}
+        raise ValueError(len(servers))
+
+    with pytest.raises(ValueError) as failure:
+        failing()
+    debugger.reset()
+    debugger.interaction(None, failure.tb)
+
+    assert "n2 leader, term 2  (1) (2)" in output.getvalue()
+    assert "can't continue" in output.getvalue()
 
 
 def test_when_goes_on_to_a_moment_of_one_server_and_back_repeats_the_run():

@@ -224,4 +224,4 @@ def never_compact(state: State, threshold: int) -> bool:
 def write_the_present_state(self: KeyValueStore) -> Iterator[bytes]:
     """A snapshot has the state at the time of writing, with later commands."""
     for key in list(self.items):
-        yield json.dumps([key, self.items.get(key, "")]).encode("ascii")
+        yield json.dumps([key, self.items.get(key, "")], separators=(",", ":")).encode("ascii")

@@ -1,0 +1,80 @@
+"""What `cluster` is at a prompt where no simulated cluster runs: the plain states that a test has built."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from types import FrameType
+
+from raft_threads.configuration import parse_configuration
+from raft_threads.learn.diagrams.log_drawing import LEGEND, Row, draw_rows
+from raft_threads.learn.simulation.show import remarks
+from raft_threads.log import COMMAND, CONFIGURATION, Log, LogEntry
+from raft_threads.state import State
+
+NO_SERVERS = "No variable holds a server's state here. `a` prints this call's arguments."
+
+
+class ServersOnTheStack:
+    """The states in the variables of some frames, with the same methods for looking at them as a simulated cluster."""
+
+    def __init__(self, frames: Iterable[FrameType]) -> None:
+        self._frames = list(frames)
+
+    @property
+    def servers(self) -> list[str]:
+        """The ids of the servers."""
+        return list(dict.fromkeys(state.id for state in self._states()))
+
+    def state(self, server: str) -> State:
+        """Return a server's state. Raises LookupError if no variable holds it."""
+        for state in self._states():
+            if state.id == server:
+                return state
+        raise LookupError(f"there is no server {server} here, only {', '.join(self.servers) or 'other values'}")
+
+    def log_of(self, server: str) -> list[LogEntry]:
+        """Return the entries in a server's log."""
+        return self.state(server).log.all_entries()
+
+    def picture(self) -> str:
+        """Return all logs, drawn as in Fig. 6 to 8."""
+        return "\n".join(draw_rows([row_of(state) for state in self._states()])) if self.servers else NO_SERVERS
+
+    def show(self) -> None:
+        """Print all logs, and the rest of Fig. 2's state."""
+        print("\n".join([self.picture(), *([LEGEND, ""] if self.servers else []), *map(facts_of, self._states())]))
+
+    def _states(self) -> list[State]:
+        """Return each state once: those in variables, in dictionaries, and in the attributes of a method's object."""
+        values: list[object] = []
+        for frame in self._frames:
+            variables = frame.f_locals
+            values += [*variables.values(), *getattr(variables.get("self"), "__dict__", {}).values()]
+            values += [each for value in variables.values() if isinstance(value, dict) for each in list(value.values())]
+        states = {id(value): value for value in values if isinstance(value, State)}
+        return sorted(states.values(), key=lambda state: state.id)
+
+
+def row_of(state: State) -> Row:
+    """Return a server's row in a picture of logs."""
+    title = f"{state.id} {state.role.value}, term {state.current_term}"
+    return row_of_log(title, state.log)._replace(commit_index=state.commit_index)
+
+
+def row_of_log(title: str, log: Log) -> Row:
+    """Return the row of a log."""
+    return Row(title, list(map(simplified, log.all_entries())), snapshot_index=log.start.last_included_index)
+
+
+def simplified(entry: LogEntry) -> LogEntry:
+    """Return an entry as the paper's figures label it: a command by its term alone, a configuration by its kind."""
+    if entry.kind == CONFIGURATION:
+        label = b"C_old,new" if parse_configuration(entry.command).is_joint else b"C_new"
+        return LogEntry(entry.index, entry.term, COMMAND, label)
+    return LogEntry(entry.index, entry.term) if entry.kind == COMMAND else entry
+
+
+def facts_of(state: State) -> str:
+    """Return a line with the state that the picture of logs leaves out."""
+    facts = [f"{name} {getattr(state, name)}" for name in ("voted_for", "commit_index", "last_applied")]
+    return f"{state.id}: {'  '.join([*facts, *remarks(state)])}"
