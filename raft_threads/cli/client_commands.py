@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import argparse
 import json
+import shutil
 import sys
 from functools import partial
 from typing import Any, Callable
@@ -42,7 +43,7 @@ def add_client_commands(commands: Any) -> None:
     explanation = OPERATIONS["increment"].fields["by"]
     parsers["increment"].add_argument("by", metavar="BY", nargs="?", type=parse_amount, default=1, help=explanation)
     show = add_command(commands, "status", status, "show the state of every server", {})
-    show.add_argument("--wide", action="store_true", help="add columns for the log and the snapshot")
+    show.add_argument("--wide", action="store_true", help="print all columns, even if the terminal is too narrow")
     show.add_argument("--json", action="store_true", help="print a list of JSON objects instead of a table")
 
 
@@ -151,12 +152,17 @@ def status(client: Client, arguments: argparse.Namespace) -> int:
         print(json.dumps([report.values() for report in reports], indent=2))
         print("".join(f"{mistake}\n" for mistake in other_clusters(reports)), end="", file=sys.stderr)
     else:
-        print("\n".join(table(reports, arguments.wide)))
+        print("\n".join(table(reports, arguments.wide or has_room_for(table(reports)[: len(reports) + 1]))))
     return DONE if any(report.status for report in reports) else NO
 
 
-def table(reports: list[ServerReport], wide: bool = False) -> list[str]:
-    """Return the lines of the status table."""
+def has_room_for(lines: list[str]) -> bool:
+    """Return whether `lines` fit the output. Only a terminal has a width: scripts rely on getting every column."""
+    return not sys.stdout.isatty() or max(map(len, lines)) <= shutil.get_terminal_size().columns
+
+
+def table(reports: list[ServerReport], wide: bool = True) -> list[str]:
+    """Return the lines of the status table. Unless it is `wide`, it lacks the columns for the log and the snapshot."""
     header = ["id", "address", "role", "term", "leader", "commit_index", "last_applied"]
     if wide:
         header += ["last_log_index", "snapshot_index", "snapshot_bytes", "log_bytes"]
@@ -164,7 +170,7 @@ def table(reports: list[ServerReport], wide: bool = False) -> list[str]:
     for report in reports:
         values = report.values()
         values["role"] = values["role"] or "unreachable"
-        rows.append(["-" if values[name] is None else str(values[name]) for name in header])
+        rows.append(["-" if values[name] is None else printable(str(values[name])) for name in header])
     return (
         aligned(rows)
         + other_clusters(reports)

@@ -9,7 +9,7 @@ from contextlib import suppress
 from typing import Optional
 
 from raft_threads.server.events.events import BecameLeader, Event, EventKinds, SteppedDown
-from raft_threads.server.system.platforms import cores, take_long_turns, use_cores
+from raft_threads.server.system.platforms import cores, has_default_policy, take_long_turns, use_cores
 
 
 def one_core_helps() -> bool:
@@ -32,12 +32,16 @@ class LeaderOnOneCore:
 
     def __init__(self) -> None:
         self._cores = cores()
+        self._may_change_policy = False
 
     def observe(self, event: Event) -> None:
         """Choose a core for a new leader. Leaders of several clusters should not all have the same one."""
         leads = isinstance(event, BecameLeader)
         chosen = {random.choice(list(self._cores))} if leads else self._cores
+        if leads:
+            self._may_change_policy = has_default_policy()
         with suppress(OSError):  # no file descriptor is free; the server works on any core
             for thread in os.listdir("/proc/self/task"):
                 use_cores(int(thread), chosen)
-                take_long_turns(int(thread), leads)
+                if self._may_change_policy:
+                    take_long_turns(int(thread), leads)

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from multiprocessing import current_process
 
-from raft_threads.server.system.platforms import cores, take_long_turns, use_cores
+from raft_threads.server.system.platforms import cores, has_default_policy, take_long_turns, use_cores
 
 
 @contextmanager
@@ -27,11 +27,14 @@ def run_quietly() -> Iterator[None]:
         # The processes of a pool are numbered, and so get different cores.
         number = re.search(r"\d+$", current_process().name)
         use_cores(0, {available[(int(number[0]) if number else os.getpid()) % len(available)]})
-    take_long_turns(0, True)
+    may_change_policy = has_default_policy()
+    if may_change_policy:
+        take_long_turns(0, True)
     try:
         yield
     finally:
-        take_long_turns(0, False)
+        if may_change_policy:
+            take_long_turns(0, False)
         if len(available) > 1:
             use_cores(0, available)
         if collects:
