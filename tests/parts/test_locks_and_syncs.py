@@ -91,3 +91,15 @@ def test_a_volume_of_macos_that_refuses_a_full_sync_is_synced_as_it_can(
     else:
         opened(tmp_path, platforms.full_sync)[0].close()
     assert bool(synced) == (code != errno.EIO)
+
+
+@pytest.mark.parametrize("directory", ["", "new"])
+def test_a_file_system_that_cannot_sync_a_directory_is_named_as_the_cause(tmp_path: Path, directory: str) -> None:
+    """A shared folder of VirtualBox syncs files only."""
+
+    def sync_only_files(descriptor: int) -> None:
+        if stat.S_ISDIR(os.fstat(descriptor).st_mode):
+            raise OSError(errno.EINVAL, "Invalid argument")
+
+    with pytest.raises(StorageError, match="cannot sync a directory.*use a --data-dir on a local disk"):
+        opened(tmp_path / directory, sync_only_files)

@@ -16,6 +16,10 @@ from raft_threads.server.system.platforms import sync_file as sync_file
 
 # How many bytes to collect for one system call.
 BUFFER_BYTES = 1024 * 1024
+CANNOT_SYNC = (
+    "its file system cannot sync a directory (a shared folder of a virtual machine?), so a crash could lose files; "
+    "use a --data-dir on a local disk"
+)
 
 
 class Directory:
@@ -138,6 +142,10 @@ class Directory:
         descriptor = os.open(path, os.O_RDONLY)
         try:
             self.sync_file(descriptor)
+        except OSError as error:
+            if error.errno not in (errno.EINVAL, errno.ENOTSUP):
+                raise
+            raise OSError(error.errno, CANNOT_SYNC, str(path)) from error
         finally:
             os.close(descriptor)
 
