@@ -116,6 +116,12 @@ def commit_does_not_wake_the_applier(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(monitor.Monitor, "react", react)
 
 
+def the_search_for_sleepers_overlooks_the_applier(patch: pytest.MonkeyPatch) -> None:
+    """The same, in the function that decides whom to wake. The check must not rely on that function."""
+    original = monitor.Monitor.oversleeping
+    patch.setattr(monitor.Monitor, "oversleeping", lambda self: [w for w in original(self) if w.name != "apply"])
+
+
 def the_end_of_a_write_wakes_no_thread(patch: pytest.MonkeyPatch) -> None:
     """Another lost notify: the threads that wait for the disk sleep on."""
     patch.setattr(disk_thread.Disk, "__exit__", lambda self, *details: setattr(self, "_in_use", False))
@@ -141,6 +147,7 @@ FOUND_BY: dict[Any, set[str]] = {
     if_for_while_around_the_wait_for_the_disk: {"AssertionError"},
     if_for_while_around_the_wait_for_something_to_do: {"Election Timeout"},
     commit_does_not_wake_the_applier: {"ForgottenWakeUp"},
+    the_search_for_sleepers_overlooks_the_applier: {"ForgottenWakeUp"},
     the_end_of_a_write_wakes_no_thread: {"NoProgress"},
     a_rename_is_not_synced: {"StorageError", "Persistence"},
 }

@@ -61,11 +61,12 @@ class Guard:
     def lock_released(self) -> None:
         """Check that no thread sleeps although it has work.
 
+        Ask every worker. `Monitor.oversleeping` decides whom to wake, so it can't be the check of its own choice.
         An exception may leave a state that is half changed. It does not tell what work there is.
         """
         task = self._scheduler.current
-        for worker in self._monitor.oversleeping() if sys.exc_info()[0] is None else ():
-            if not task.doomed:
+        for worker in self._monitor.workers if sys.exc_info()[0] is None else ():
+            if worker.sleeps_until and worker.due_at() < worker.sleeps_until and not task.doomed:
                 sleeper = f"{self._monitor.state.id}/{worker.name}"
                 self._scheduler.fail(ForgottenWakeUp(f"{task.name} releases the lock and does not wake {sleeper}"))
         self._monitor.state.__class__ = self._guarded_state
