@@ -3,22 +3,23 @@
 from __future__ import annotations
 
 import argparse
-import difflib
 import io
 import sys
-import textwrap
 from contextlib import suppress
 from typing import NamedTuple, Optional
 
 from raft_threads import __version__
 from raft_threads.cli.commands import AT_FIRST, LEARNING, SERVING, Command, Parsed, parser_with
-from raft_threads.cli.hints import NEEDS_CHECKOUT, for_this_place, is_project
+from raft_threads.cli.hints import for_this_place, is_project
 from raft_threads.server.system.streams import run_and_flush
 
 INTERRUPTED = 130
 EXIT_CODES = """\
 Exit codes: 0 done; 1 the answer is no, or the server could not run; 2 wrong
 arguments; 3 not executed; 4 may or may not have been executed."""
+ONLY_IN_A_CHECKOUT = """\
+`step` needs a checkout of the project's repository, because it runs the tests.
+So does every exercise but `exercise raft`."""
 
 
 class Program(NamedTuple):
@@ -102,8 +103,7 @@ def overview(argv: list[str], program: Program) -> int:
     lists = listing(program)
     if not is_project():  # an installed package has no run_demo.py
         others = {name: command for name, command in LEARNING.items() if name not in SERVING}
-        lists += f"\n\n{listing(RUN_DEMO._replace(own=others))}\n\n"
-        lists += textwrap.fill(f"`step`, like every `exercise` but `exercise raft`, {NEEDS_CHECKOUT}.", 79)
+        lists += f"\n\n{listing(RUN_DEMO._replace(own=others))}\n\n{ONLY_IN_A_CHECKOUT}"
     ends = ["Each command has a --help of its own.", *[for_this_place(program.other)] * is_project()]
     parser = argparse.ArgumentParser(
         prog=program.name,
@@ -121,6 +121,8 @@ def overview(argv: list[str], program: Program) -> int:
         return 0
     if arguments.command is None:
         parser.error("name a command; --list shows them")
+    import difflib  # only for a mistake, so that the other commands start sooner
+
     near = difflib.get_close_matches(arguments.command, program.commands, n=3)
     hint = f"did you mean {' or '.join(near)}?" if near else "--list shows them"
     parser.error(f"there is no command {arguments.command!r}; {hint}")
