@@ -10,7 +10,7 @@ from typing import NamedTuple, Optional
 
 from raft_threads import __version__
 from raft_threads.cli.commands import AT_FIRST, LEARNING, SERVING, Command, Parsed, parser_with
-from raft_threads.cli.hints import for_this_place, is_project
+from raft_threads.cli.hints import PROJECT, for_this_place, is_project
 from raft_threads.server.system.streams import run_and_flush
 
 INTERRUPTED = 130
@@ -104,7 +104,8 @@ def overview(argv: list[str], program: Program) -> int:
     if not is_project():  # an installed package has no run_demo.py
         others = {name: command for name, command in LEARNING.items() if name not in SERVING}
         lists += f"\n\n{listing(RUN_DEMO._replace(own=others))}\n\n{ONLY_IN_A_CHECKOUT}"
-    ends = ["Each command has a --help of its own.", *[for_this_place(program.other)] * is_project()]
+    other = for_this_place(program.other) + ("" if PROJECT.samefile(".") else f"   (in {PROJECT})")
+    ends = ["Each command has a --help of its own.", *[other] * is_project()]
     parser = argparse.ArgumentParser(
         prog=program.name,
         usage="%(prog)s [COMMAND] [ARGUMENTS]",

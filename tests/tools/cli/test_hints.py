@@ -183,7 +183,8 @@ def test_no_text_spells_out_how_we_are_started() -> None:
 @pytest.mark.parametrize("how", ["checkout", "wheel on the PATH", "wheel"])
 def test_every_command_that_we_suggest_runs(how: str, tmp_path: Path) -> None:
     """Each in a shell of its own. pip builds the wheel, so this needs a package index."""
-    place = place_in(tmp_path, f"{sys.executable} {ROOT / 'run_demo.py'}")
+    with_pytest = os.pathsep.join([str(Path(sys.executable).parent), os.environ["PATH"]])
+    place = place_in(tmp_path, f"python3 {ROOT / 'run_demo.py'}", PATH=with_pytest)
     if how != "checkout":
         programs = install_wheel(tmp_path)
         path = os.pathsep.join([*[str(programs)] * (how != "wheel"), os.environ["PATH"]])
@@ -197,7 +198,8 @@ def test_every_command_that_we_suggest_runs(how: str, tmp_path: Path) -> None:
     for line in lines:
         if line.endswith("exercise check my") and not (tmp_path / "my").exists():
             place.typed(f"{place.start} exercise raft my").communicate()
-        with place.typed(line.replace(" check-raft ", " check-raft --time 0 ")) as process:
+        there = place._replace(folder=ROOT) if f"{line}   (in {ROOT})" in said else place
+        with there.typed(line.replace(" check-raft ", " check-raft --time 0 ")) as process:
             if " lab " in line:  # it serves until it is ended
                 assert any("http://" in printed for printed in process.stdout), line
                 process.terminate()
