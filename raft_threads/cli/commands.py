@@ -75,7 +75,7 @@ def scenario(name: str, shows: str) -> dict[str, Command]:
 AT_FIRST = 8
 # What `run_demo.py` lists. The first commands are in the order in which a beginner needs them.
 LEARNING = {
-    **scenario("story", "an election, replication, a leader cut off, crash and restart"),
+    **scenario("story", "an election, replication, a partition, a crash and a restart"),
     "lab": Command("a live cluster in the browser: pause it, go back, break a rule", "learn.lab.command.main"),
     "figure-2": Command(
         "the paper's summary of Raft, with the function for each rule", "learn.rules.figure_2_command.main"
@@ -111,19 +111,19 @@ LEARNING = {
         "learn.bench.figure_16.command.main",
     ),
     "site": Command("the companion as a web site, with live clusters in it", "learn.site.command.main"),
-    **scenario("election", "an election in the output format of an earlier program (§5.2)"),
+    **scenario("election", "the shortest timeout wins an election; heartbeats follow (§5.2)"),
     **scenario("split-vote", "two candidates at once, and how random timeouts decide (§5.2)"),
-    **scenario("replication", "a follower that was cut off gets what it missed (§5.3)"),
-    **scenario("leader-crash", "the leader crashes; the next has all committed entries (§5.4.1)"),
-    **scenario("partition", "the network splits; only the larger part can commit (§5.3)"),
+    **scenario("replication", "a follower that was disconnected gets what it missed (§5.3)"),
+    **scenario("leader-crash", "the leader crashes, and no committed entry is lost (§5.4.1)"),
+    **scenario("partition", "the network splits; only the majority can commit (§5.3)"),
     **scenario("membership", "servers are added and removed, the leader among them (§6)"),
     **scenario("snapshot", "logs are compacted; a follower gets the leader's snapshot (§7)"),
     **scenario("exactly-once", "a command sent twice is executed once, in a session (§8)"),
     **scenario("pre-vote", "a returning server deposes the leader, or doesn't (Diss. §9.6)"),
-    **scenario("check-quorum", "a leader that is cut off notices it, or doesn't (Diss. §6.2)"),
+    **scenario("check-quorum", "a disconnected leader steps down, or doesn't (Diss. §6.2)"),
     **scenario("transfer", "the leader hands over, faster than a crash would (Diss. §3.10)"),
     **scenario("processes", "servers as processes, killed with kill -9 (§5.5)"),
-    **scenario("shell", "a prompt on a live cluster: cut, crash, restart, look (§5)"),
+    **scenario("shell", "a prompt on a live cluster: write, crash, partition (§5)"),
     **named("simulate", "run servers in virtual time, with random faults", "learn.simulation.command.main"),
     **named("diagram", "draw the space-time diagram of a trace", "learn.diagrams.command.main"),
     **named("check-history", "check whether clients' answers are linearizable", "learn.checks.command.main"),

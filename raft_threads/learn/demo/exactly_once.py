@@ -48,8 +48,9 @@ def exactly_once(show: Show) -> None:
     stage.scene(
         f"A client increments a counter {increments} times; {LOST_ANSWERS} answers are lost",
         "§8",
-        "Each time, the leader replicates the command, gets no answers, and crashes. The client does not know whether "
-        "the command was executed, and sends it again. But the next leader has it in its log: both are committed.",
+        "Each time, the leader replicates the command, but crashes before it can reply. The client does not know "
+        "whether the command was executed, so it sends it again. But the next leader already has the first copy in "
+        "its log, so both copies are committed.",
     )
     cluster = show.start_cluster(show.timing)
     count(show, cluster, "m", sessions=False)

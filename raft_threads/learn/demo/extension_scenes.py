@@ -20,10 +20,11 @@ def pre_vote(show: Show) -> None:
     """Cut a server off, and let it return: it deposes the leader, or it does not."""
     stage = show.stage
     stage.scene(
-        "Without Pre-Vote: a server that was cut off comes back",
+        "Without Pre-Vote: a disconnected server comes back",
         "§5.1; Diss. §9.6",
-        "While it is cut off, it times out again and again, and its term grows. Back again, it refuses the leader's "
-        "heartbeats, which have an older term. The leader learns of the newer term and steps down, for no good reason.",
+        "While it is disconnected, it times out again and again, so its term grows. When it returns, it rejects the "
+        "leader's heartbeats, which carry an older term. The leader learns of the newer term and steps down, although "
+        "it was working well.",
     )
     cluster = show.start_cluster(show.steady_timing)
     cluster.elect(random.Random(show.seed).choice(show.names))
@@ -36,8 +37,8 @@ def pre_vote(show: Show) -> None:
     stage.scene(
         "With Pre-Vote: it asks first whether it would win",
         "Diss. §9.6",
-        "All servers restart with Pre-Vote. While one is cut off, it gets no answers, so its term does not grow. Back "
-        "again, no server would vote for it, since all hear from the leader. So it follows the leader, too.",
+        "All servers restart with Pre-Vote. A disconnected server gets no replies, so its term does not grow. When it "
+        "returns, no server would vote for it, because all still hear from the leader. So it follows the leader, too.",
     )
     cluster.restart_all(Options(pre_vote=True))
     leader, term, cut_off = cut_off_a_follower(show, cluster)
@@ -60,7 +61,7 @@ def cut_off_a_follower(show: Show, cluster: Cluster) -> tuple[str, int, str]:
     term = cluster.status_of(leader).term
     mark = cluster.recorder.mark()
     cluster.isolate(cut_off)
-    show.stage.note(cut_off, "is cut off")
+    show.stage.note(cut_off, "is disconnected")
     cluster.recorder.wait_until(
         lambda: len(cluster.recorder.events(events.ElectionTimedOut, cut_off, since=mark)) >= timeouts,
         f"{cut_off} times out {timeouts} times",
@@ -74,16 +75,16 @@ def check_quorum(show: Show) -> None:
     stage = show.stage
     patience = 2 * show.steady_timing.election_timeout_max
     stage.scene(
-        "A leader is cut off, and does not notice",
+        "A leader is disconnected, and does not notice",
         "§8; Diss. §6.2",
-        "A client reads there. The leader must not answer before a majority confirms that it still leads (§8). So its "
-        f"answers are never stale, but the client waits {patience:g} s for nothing.",
+        "A client sends it a read. The leader must not answer before a majority confirms that it still leads (§8). So "
+        f"its answers are never stale, but the client waits {patience:g} s for nothing.",
     )
     cluster = show.start_cluster(show.steady_timing)
     old = cut_off_the_leader(show, cluster)
     refusal = read_at(show, cluster, old, patience)
     new = cluster.wait_for_leader(server for server in cluster.servers if server != old)
-    stage.note(new, f"has been the leader for a while, of term {cluster.status_of(new).term}")
+    stage.note(new, f"has meanwhile become the leader of term {cluster.status_of(new).term}")
     stage.check("the client was not told to try another server", isinstance(refusal, NotExecuted))
     stage.check(f"{old} still thinks it is the leader", cluster.status_of(old).role == Role.LEADER.value)
     cluster.heal()
@@ -91,7 +92,7 @@ def check_quorum(show: Show) -> None:
     stage.scene(
         "With CheckQuorum, the leader notices",
         "Diss. §6.2",
-        "All servers restart with CheckQuorum. Now a leader steps down if it hears from no majority for an election "
+        "All servers restart with CheckQuorum. Now a leader steps down if no majority has replied for an election "
         "timeout. Its clients try another server.",
     )
     cluster.restart_all(Options(check_quorum=True))
@@ -109,7 +110,7 @@ def cut_off_the_leader(show: Show, cluster: Cluster) -> str:
     cluster.put("x", "1")
     leader = cluster.wait_for_leader()
     cluster.isolate(leader)
-    show.stage.note(leader, "is cut off")
+    show.stage.note(leader, "is disconnected")
     return leader
 
 
@@ -145,7 +146,7 @@ def transfer(show: Show) -> None:
     handed_over = took_over.when - began.when
     cluster.put("x", "2")
     cluster.wait_until_applied_everywhere()
-    stage.scene(f"{target} crashes: the others must notice that first", "§5.2")
+    stage.scene(f"{target} crashes: the others have to time out first", "§5.2")
     mark = cluster.recorder.mark()
     crashed_at = cluster.now
     cluster.crash(target)

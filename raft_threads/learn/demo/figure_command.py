@@ -84,7 +84,7 @@ class LiveStage(FigureStage):
         """Print the events and the crashes of `cluster`."""
         self.line()
         if self.now():
-            self.aside("The figure begins again, with new servers.")
+            self.aside("The figure starts over, with new servers.")
         super().watch(cluster)
         self._follows_a_scene = False
         cluster.stream.observers.append(Narration(self, closely=True))

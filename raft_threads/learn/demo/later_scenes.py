@@ -39,7 +39,7 @@ def add_two(show: Show, cluster: Cluster) -> None:
     stage.scene(
         f"{listed(newcomers)} start, and are added",
         "§6, Fig. 11",
-        "They wait, and belong to no cluster yet. First the leader sends them its log. Then it appends C_old,new. "
+        "They belong to no cluster yet. First the leader sends them its log. Then it appends C_old,new. "
         "Each server uses this configuration as soon as it is in its log, committed or not. From then on, every "
         "decision needs two majorities: one of the old servers and one of the new ones. Once C_old,new is committed, "
         "the leader appends C_new.",
@@ -100,7 +100,7 @@ def keep_out_a_removed_server(show: Show, cluster: Cluster, leader: str) -> None
     stage = show.stage
     removed = next(server for server in cluster.running if server != leader)
     stage.scene(
-        f"{removed} is cut off, and then removed",
+        f"{removed} is disconnected, and then removed",
         "§6, the third issue",
         f"{removed} does not know that it was removed. When it is back, it gets no heartbeats. It times out again and "
         "again, and asks for votes in new terms. The others hear from their leader, and ignore these requests.",
@@ -131,7 +131,7 @@ def snapshot(show: Show) -> None:
         "§7, Fig. 12",
         f"A client writes {kilobytes(WRITES * VALUE_CHARACTERS)} to {KEYS} keys. Each server takes its own snapshots: "
         "it writes the state after the last applied entry to disk, and then discards the log up to that entry. "
-        "It serves commands all the time.",
+        "It keeps serving commands in the meantime.",
     )
     leader, down = random.Random(show.seed).sample(show.names, 2)
     cluster = show.start_cluster(PATIENT_TIMING, heartbeats=True, options=Options(snapshot_threshold=THRESHOLD))
@@ -152,9 +152,9 @@ def snapshot(show: Show) -> None:
             ),
         )
         stage.scene(
-            f"{down} starts again; the entries that it lacks are discarded",
+            f"{down} restarts, but the leader has discarded the entries it lacks",
             "§7, Fig. 13",
-            "The leader sends its snapshot, in chunks, and then the entries that follow it.",
+            "So the leader sends its snapshot instead, in chunks, and then the entries that follow it.",
         )
         receive_snapshot(show, cluster, down, lambda: cluster.restart(down))
         lose_the_disk(show, cluster, down)

@@ -20,7 +20,7 @@ def processes(show: Show) -> None:
     stage.scene(
         f"{show.servers} servers start, each a process; a client writes",
         "§5.1, §5.2",
-        "These are the servers' own logs.",
+        "The lines below are the servers' own log messages.",
     )
     timeouts = f"{show.timing.election_timeout_min * 1000:g}-{show.timing.election_timeout_max * 1000:g}"
     cluster = show.cleanup.enter_context(
@@ -46,7 +46,7 @@ def processes(show: Show) -> None:
     stage.note(successor, f"leads now; {len(acknowledged)} writes are acknowledged")
 
     stage.scene(
-        f"{leader} starts again, from its files",
+        f"{leader} restarts from its files",
         "§5.5, Fig. 2",
         "Its term, its vote and its log are on disk. The leader sends the entries that it missed.",
     )

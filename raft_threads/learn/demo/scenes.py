@@ -28,7 +28,7 @@ def replication(show: Show) -> None:
     cluster.put("x", "1", leader)
     cluster.wait_until_applied_everywhere()
     show.draw(cluster)
-    stage.scene(f"{follower} is cut off; a majority is enough", "§5.3")
+    stage.scene(f"{follower} is disconnected; a majority is enough", "§5.3")
     cluster.isolate(follower)
     for number in range(2, 5):
         cluster.put("x", str(number), leader)
@@ -39,7 +39,7 @@ def replication(show: Show) -> None:
     stage.scene(
         "The connection is back: the leader sends what is missing",
         "§5.3, §5.5",
-        f"{leader} has retried all the time. Its AppendEntries carries the index and term of the entry before the new "
+        f"{leader} has kept retrying. Its AppendEntries carries the index and term of the entry before the new "
         f"ones. {follower} finds that entry in its log, and appends the new ones.",
     )
     cluster.heal()
@@ -59,7 +59,8 @@ def leader_crash(show: Show) -> None:
     stage.scene(
         f"{leader} crashes",
         "§5.2, §5.4.1",
-        "Heartbeats stop. The first server to time out asks for votes. Only one with all committed entries can win.",
+        "Heartbeats stop, and the first server to time out asks for votes. It can win only if it has every committed "
+        "entry, because the others check its log before they vote.",
     )
     cluster.crash(leader)
     successor = cluster.wait_for_leader(cluster.running)
@@ -85,7 +86,7 @@ def partition(show: Show) -> None:
     stage.scene(
         f"The network splits: {' '.join(sorted(minority))} | {' '.join(majority)}",
         "§5.2, §5.3",
-        "The old leader is in the smaller part, and can commit nothing there. The larger part elects its own.",
+        "The old leader is on the minority side, so it cannot commit anything. The majority elects a new leader.",
     )
     before = cluster.status_of(leader).commit_index
     cluster.partition(minority, majority)
@@ -98,7 +99,7 @@ def partition(show: Show) -> None:
     if status.role == Role.LEADER.value:  # on a busy machine its own part may have deposed it
         stage.note(leader, f"still thinks it is the leader, of term {status.term}")
     stage.check(f"{leader} has committed nothing new", status.commit_index == before)
-    stage.scene("The network is whole again", "§5.1, §5.3")
+    stage.scene("The partition heals", "§5.1, §5.3")
     cluster.heal()
     cluster.wait_until_applied_everywhere()
     show.draw(cluster)
@@ -127,7 +128,7 @@ def split_vote(show: Show) -> None:
     stage.scene(
         "All servers can reach each other again",
         "§5.2",
-        "Each waits for a new random time. The first one to time out asks for votes in a new term.",
+        "Each draws a new random timeout. The first one to time out asks for votes in a new term.",
     )
     leader = cluster.wait_for_leader_of(voters)
     stage.note(leader, f"leads; that took {cluster.status_of(leader).term} terms")

@@ -54,7 +54,7 @@ def play(scenario: str, servers: int = 0, seed: int = 1, real: bool = False) -> 
 
 # What each scenario prints at its end.
 LINES = {
-    "story": r"ok  no server applied the command that the cut-off leader could not commit",
+    "story": r"ok  no server applied lost=1, which was never committed",
     "election": r"ok  server_\d leads and all others follow it",
     "split-vote": r"ok  half of the votes are not enough to win",
     "replication": r"ok  n\d committed all entries without n\d",
@@ -121,7 +121,7 @@ def test_the_story_is_told_traced_and_drawn_as_it_happened(tmp_path: Path) -> No
         for each in records
         if isinstance(each, ReplySent)
     )
-    assert refused or not re.search(r"does not fit|does not match|refuse|go(es)? back|backs? up", story), story
+    assert refused or not re.search(r"does not fit|does not match|reject|go(es)? back|backs? up", story), story
     run = Run(read_trace(trace))
     assert all(delivery.sent is not None for delivery in run.deliveries)
     arrows = groups(ElementTree.parse(drawing).getroot(), "message")
@@ -137,6 +137,54 @@ def test_the_story_goes_on_when_the_first_leader_is_deposed(monkeypatch: pytest.
 
     monkeypatch.setattr(story, "replicate_commands", depose)
     play("story")
+
+
+def test_the_story_explains_its_notation_once_and_before_it_uses_it() -> None:
+    """What the 1 in `[1 no-op]` is, what a no-op is, and why the first entry that is applied is entry 2."""
+    printed = " ".join(play("story").split())
+    order = [
+        "appends entry 1: no-op",
+        "A no-op is an entry without",
+        "applies entry 2",
+        "dates from term 1",
+        "[1 no-op]",
+    ]
+    assert sorted(order, key=printed.index) == order
+    assert printed.count("A no-op is") == printed.count("dates from term 1") == 1
+
+
+def test_no_index_of_the_story_goes_missing_without_a_word() -> None:
+    """Neither in what the servers do, nor in a picture that is too wide for the terminal."""
+    printed = play("story")
+    assert {int(index) for index in re.findall(r"(?:appends|applies) entry (\d):", printed)} == set(range(1, 8))
+    pictures = re.findall(r"(?s)\n   index +(\d).*?not yet([^\n]*)", printed)
+    assert set(pictures) == {("1", ""), ("2", "  Not shown: entry 1")}
+
+
+def test_each_scenario_has_a_help_of_its_own(capsys: pytest.CaptureFixture[str]) -> None:
+    """It says what happens, how many servers there are, and what to read."""
+    descriptions = set()
+    for name, scenario in SCENARIOS.items():
+        with pytest.raises(SystemExit, match="0"):
+            main([name, "--help"])
+        usage, description, *rest = (" ".join(part.split()) for part in capsys.readouterr().out.split("\n\n"))
+        assert usage.startswith(f"usage: run_demo.py {name} [") and len(description.split()) > 25
+        assert f"{scenario.fewest_servers} to 9 (default: {scenario.servers})" in rest[0] and "Read: " in rest[1]
+        descriptions.add(description)
+    assert len(descriptions) == len(SCENARIOS) == 14
+
+
+def test_the_list_says_what_election_shows() -> None:
+    assert "timeout" in SCENARIOS["election"].shows and "format" not in SCENARIOS["election"].shows
+
+
+def test_election_prints_nothing_but_its_own_lines() -> None:
+    """Programs may read them, so it gets none of the explanations of the other scenarios."""
+    others = [line for line in play("election").splitlines() if line and " [INFO] " not in line]
+    assert others == [
+        "   ok  server_1 leads and all others follow it",
+        "   ok  Election Safety: no term had two leaders",
+    ]
 
 
 # What the project's forerunner printed, in this order.
