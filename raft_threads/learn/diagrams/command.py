@@ -35,9 +35,14 @@ def add_diagram(commands: Any) -> None:
     add("trace", metavar="TRACE", type=Path, help=f"the trace, as {prog('story --trace')} writes one")
     add("-o", "--output", metavar="FILE", type=Path, help="where to draw it (default: TRACE with the ending .svg)")
     add("--text", action="store_true", help="write a table for the terminal instead of an SVG")
-    add("--from", dest="first", type=parse_moment, metavar="S", help="begin S seconds after the trace does")
-    add("--to", dest="last", type=parse_moment, metavar="S", help="end S seconds after the trace begins")
-    add("--width", type=int, metavar="N", help="with --text: cut lines to N characters (default: the terminal's width)")
+    add("--from", dest="first", type=parse_moment, metavar="S", help="start S seconds into the trace")
+    add("--to", dest="last", type=parse_moment, metavar="S", help="stop S seconds into the trace")
+    add(
+        "--width",
+        type=int,
+        metavar="N",
+        help="with --text: shorten lines to N characters (default: the terminal's width)",
+    )
     parser.set_defaults(parser=parser, complete=complete_diagram_arguments, run=run_diagram_command)
 
 

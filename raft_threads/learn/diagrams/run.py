@@ -116,10 +116,10 @@ def text_of_cut(cut: frozenset[Link], servers: list[str]) -> str:
     """Return which links are cut: as the parts that remain connected, or one by one."""
     parts = parts_left(cut, servers)
     if parts:
-        return "cut: " + " | ".join(" ".join(part) for part in parts)
+        return "partition: " + " | ".join(" ".join(part) for part in parts)
     both = [f"{one}–{other}" for one, other in sorted(cut) if one < other and (other, one) in cut]
     one_way = [f"{one}→{other}" for one, other in sorted(cut) if (other, one) not in cut]
-    return "cut: " + ", ".join(both + one_way)
+    return "partition: " + ", ".join(both + one_way)
 
 
 def parts_left(cut: frozenset[Link], servers: list[str]) -> tuple[tuple[str, ...], ...]:

@@ -174,7 +174,7 @@ def _arrows(run: Run, rows: dict[int, int]) -> Iterator[Arrow]:
         first = None if delivery.sent is None else rows.get(delivery.sent)
         last = None if delivery.received is None else rows.get(delivery.received)
         if (first is not None or last is not None) and not run.is_quiet(delivery):
-            fate = "lost" if delivery.lost is not None else "received" if last is not None else "under way"
+            fate = "lost" if delivery.lost is not None else "received" if last is not None else "in flight"
             yield Arrow(delivery, first, last, kind_of(delivery.message), fate)
 
 

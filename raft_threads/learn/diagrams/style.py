@@ -107,7 +107,7 @@ LINE_SAMPLES = (
     ("message heartbeat", "heartbeat"),
     ("message snapshot", "InstallSnapshot"),
     ("message append reply", "reply"),
-    ("message append refusal", "refusal"),
+    ("message append refusal", "rejection"),
     ("message append lost", "lost"),
     ("message append again", "arrived twice"),
 )

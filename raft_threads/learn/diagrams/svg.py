@@ -82,7 +82,7 @@ def _group(classes: str, title: str, *parts: str) -> str:
 def _bands(layout: Layout) -> Iterator[str]:
     for band, label in zip(layout.picture.bands, layout.networks):
         top, bottom = layout.rows[band.first] - 7, layout.rows[band.last]
-        title = "cut: " + ", ".join(f"{sender} → {receiver}" for sender, receiver in sorted(band.links))
+        title = "partition: " + ", ".join(f"{sender} → {receiver}" for sender, receiver in sorted(band.links))
         parts = [
             f'<rect x="{layout.x_of(server) - LANE_WIDTH:g}" y="{top:g}" width="{layout.pitch:g}" '
             f'height="{bottom - top:g}" fill="{_band_colour(band, server)}"/>'

@@ -16,9 +16,7 @@ from raft_threads.log import LogEntry
 
 FIVE = ("S1", "S2", "S3", "S4", "S5")
 MOST_COLUMNS = 12
-NO_OP_LEFT_OUT = (
-    "Our leaders begin their terms with a no-op entry (§8). The figure does not have it, so it is left out here."
-)
+NO_OP_LEFT_OUT = "Our leaders begin their terms with a no-op entry (§8). The figure has none, so it is left out here."
 
 
 class Figure(NamedTuple):
@@ -29,6 +27,7 @@ class Figure(NamedTuple):
     play: Callable[[Player], None]
     read: str
     apart: str = ""
+    is_about_logs: bool = False
 
 
 def without_the_no_op() -> AbstractContextManager[None]:
@@ -49,6 +48,12 @@ def draw_logs(
         rows.append(row._replace(entries=entries, note=notes.get(server, ""), title=titles.get(server, row.title)))
     snapshots = "  [==] replaced by a snapshot" if any(row.snapshot_index for row in rows) else ""
     return [*draw_rows(rows, MOST_COLUMNS, cluster.committed()), LEGEND + snapshots]
+
+
+def annotated(player: Player, notes: dict[str, str]) -> dict[str, str]:
+    """Return `notes` for the picture in a terminal, and give them to `player`, which may draw its own picture."""
+    player.annotate(notes)
+    return notes
 
 
 def items_of(cluster: SimulatedCluster, server: str) -> str:

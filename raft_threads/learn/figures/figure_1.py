@@ -55,7 +55,7 @@ def play(player: Player) -> None:
     player.show(
         "1 and 2: the leader's consensus module appends a client's command to its log",
         draw(cluster, [sent, *steps(cluster, mark)]),
-        "The consensus module keeps the log the same on all servers: this is Raft's part. The state machine is a "
+        "The consensus module is Raft's part: it keeps the log the same on all servers. The state machine is a "
         "key-value store. The entry is on its way to S2 and S3, and no server has executed it yet. "
         "(Entry 1 is the leader's no-op, §8.)",
         [Stop(Node.propose), Stop(replication.append_command)],
@@ -79,7 +79,7 @@ def play(player: Player) -> None:
         "4: the client gets the state machine's answer",
         draw(cluster, [sent, answered, *steps(cluster, mark)], text_of(answer)),
         "All three servers have executed the same commands in the same order, so their state machines are in the "
-        "same state. If S1 crashes now, another server takes over, and has every command that was answered.",
+        "same state. If S1 crashes now, the next leader has every command whose client got an answer.",
         [Stop(replication.follow_leader_commit, "leader_commit > state.commit_index"), Stop(KeyValueStore.apply)],
     )
 

@@ -20,7 +20,7 @@ def play(player: Player) -> None:
     player.show(
         "Without the rule: S3, the leader of term 1, switches directly to C_new",
         draw(cluster),
-        "S4 and S5 use C_new. S1 and S2 do not have it yet: servers switch at different times.",
+        "S4 and S5 use C_new. S1 and S2 do not have it yet, because servers cannot all switch at once.",
         [Stop(membership.append_configuration, "not configuration.is_joint")],
     )
     hold_elections(cluster)

@@ -80,8 +80,8 @@ def play(player: Player) -> None:
     player.show(
         "The leader creates C_old,new, and sends it to all servers of both",
         draw(deciders),
-        "A server uses C_old,new as soon as it is in its log. A majority of C_new has it, but of C_old only S1. So "
-        "S2 and S3 could still elect a leader without the new servers.",
+        "A server uses C_old,new as soon as the entry is in its log. A majority of C_new has the entry, but in C_old "
+        "only S1 does. So S2 and S3 could still elect a leader without the new servers.",
         [Stop(membership.begin_joint_consensus_if_caught_up, "state.catch_up and state.catch_up.caught_up")],
     )
     commit_old_new(cluster)
@@ -89,8 +89,8 @@ def play(player: Player) -> None:
         "C_old,new is committed, and the leader creates C_new",
         draw(deciders),
         "The commit needed a majority of C_old and a majority of C_new. When S2 and S3 have C_old,new, the servers "
-        "of C_old can no longer decide alone. When the leader has created C_new, the servers of C_new can. At no "
-        "time can both.",
+        "of C_old can no longer decide alone. The servers of C_new can do so only after the leader has created C_new, "
+        "so there is never a time when both can.",
         [Stop(membership.leave_joint_consensus_if_committed, "latest_configuration_is_committed(state)")],
     )
     commit_new(cluster)

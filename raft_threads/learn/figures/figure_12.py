@@ -22,8 +22,8 @@ def play(player: Player) -> None:
     player.show(
         "Before: S1 has seven entries, of which five are committed",
         [*draw_logs(cluster), "", f"state machine of S1: {items_of(cluster, 'S1')}"],
-        "S1 leads, but is cut off: entries 6 and 7 have not reached the others. Its state machine has executed the "
-        "five committed entries.",
+        "S1 leads, but is disconnected, so entries 6 and 7 have not reached the others. It has applied the "
+        "five committed entries to its state machine.",
         [Stop(compaction.snapshot_is_due)],
     )
     cluster.take_snapshot("S1")
@@ -43,7 +43,7 @@ def play(player: Player) -> None:
     player.show(
         "Why it helps: S1 crashes and restarts",
         [*draw_logs(cluster), "", f"state machine of S1: {items_of(cluster, 'S1')}"],
-        "S1 has loaded its state machine from the snapshot, and did not execute a single entry again. Entries 6 "
+        "S1 has loaded its state machine from the snapshot, without applying a single entry again. Entries 6 "
         "and 7 are still in its log. Only a leader can find out whether they are committed.",
         [Stop(compaction.must_reset_state_machine), Stop(compaction.record_reset)],
     )
@@ -80,4 +80,5 @@ FIGURE = Figure(
     play,
     "§7 up to Fig. 13; raft_threads/compaction.py, raft_threads/server/snapshot_thread.py, docs/storage-format.md.",
     NO_OP_LEFT_OUT,
+    is_about_logs=True,
 )

@@ -36,7 +36,7 @@ def play_discard(player: Player) -> None:
         cluster.put(key, "9", via="S1")
     cluster.take_snapshot("S1")
     player.show(
-        "S3 is cut off, and S1 has compacted its log",
+        "S3 is disconnected, and S1 has compacted its log",
         draw(cluster),
         "S3 needs entry 2, which S1 has discarded. The entries that S3 has from index 2 on were never committed.",
         [Stop(compaction.discard_what_it_replaces)],
@@ -101,7 +101,7 @@ def commit_one_of_two_entries(cluster: SimulatedCluster) -> None:
     network = cluster.network
     network.hold("S1", "S3")
     network.hold("S2", "S1")
-    cluster.run_until(lambda: network.held("S1", "S3") and network.held("S2", "S1"), "two heartbeats are under way")
+    cluster.run_until(lambda: network.held("S1", "S3") and network.held("S2", "S1"), "two heartbeats are in flight")
     cluster.propose(state_machine.put_command("x", "1"), via="S1")
     cluster.run_for(0.3)  # so that S1 still waits for S2 when it gives up its heartbeat to S3
     network.release("S2", "S1", 0)
@@ -139,10 +139,10 @@ def play_stale(player: Player) -> None:
     cluster.network.release("S1", "S3")
     cluster.run_until_event(SteppedDown, lambda event: event.server == "S1")
     player.show(
-        "S3 refuses a chunk from a deposed leader",
+        "S3 rejects a chunk from a deposed leader",
         [*draw_chunks(cluster, 0), "", *draw(cluster)],
-        "The chunk is of term 1. S3 is in term 2, which S2 leads, so it replies immediately (rule 1). S1 discovers the "
-        "newer term in the reply, and becomes a follower.",
+        "The chunk is from term 1. S3 is in term 2, which S2 leads, so it replies immediately (rule 1). S1 discovers "
+        "the newer term in the reply, and becomes a follower.",
         [
             Stop(election.is_stale, "term < state.current_term"),
             Stop(compaction.handle_install_snapshot_reply, "reply.term > state.current_term"),
@@ -188,4 +188,5 @@ FIGURE = Figure(
     play,
     "§7 from Fig. 13 on; raft_threads/compaction.py, raft_threads/server/handlers.py, "
     "raft_threads/server/snapshot_thread.py.",
+    is_about_logs=True,
 )

@@ -74,7 +74,7 @@ def play(player: Player) -> None:
     )
     finish_the_instant(cluster)
     player.show(
-        f"{lonely} is cut off, and starts one election after another",
+        f"{lonely} is disconnected, and starts one election after another",
         draw(cluster, drawn),
         "No server answers it. Each time its election timeout elapses, it starts a new election, in a newer term.",
         [Stop(election.begin_election, "state.role is Role.CANDIDATE")],
@@ -86,9 +86,9 @@ def play(player: Player) -> None:
     player.show(
         f"{lonely} is connected again, and the others discover its newer term",
         draw(cluster, drawn),
-        f"{leader} was a healthy leader. It steps down anyway, since a newer term always wins. So the cluster "
+        f"{leader} was a healthy leader. It steps down anyway, because a newer term always wins. So the cluster "
         f"needs another election, which {cluster.state(lonely).leader_id} wins. A candidate becomes a follower when it "
-        "discovers a newer term, or its own term's leader.",
+        "discovers a newer term, or a leader of its own term.",
         [
             Stop(election.adopt_newer_term, "term > state.current_term and state.votes"),
             Stop(replication.recognize_leader),

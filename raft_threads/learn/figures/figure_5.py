@@ -52,7 +52,7 @@ def play(player: Player) -> None:
     player.show(
         f"Term {elected.state.term}: random timeouts decide",
         draw(cluster, crashes),
-        f"{elected.server} was the first whose election timeout elapsed again. It had its votes before another "
+        f"{elected.server} was the first to time out again. It collected its votes before another "
         "server became a candidate.",
         [Stop(election.become_leader)],
     )

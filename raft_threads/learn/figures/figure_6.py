@@ -16,7 +16,7 @@ def play(player: Player) -> None:
     player.show(
         "The logs of the figure",
         draw(cluster),
-        "S1 leads. S1, S3 and S5 store entry 7: three of five servers, so S1 has committed it and all entries "
+        "S1 leads. S1, S3 and S5 store entry 7. That is three of five servers, so S1 has committed it and all entries "
         "before it. Only two servers store entry 8, so it is not committed yet. S2 and S4 are behind, and the "
         "leader does not wait for them.",
         [
@@ -30,7 +30,7 @@ def play(player: Player) -> None:
         "What comes next: the leader reaches S5 again",
         draw(cluster),
         "S5 is the third server that stores entry 8, so the leader commits it. From now on, no server can be "
-        "elected without it. Each server applies committed entries to its state machine, in log order.",
+        "elected without that entry. Each server applies committed entries to its state machine, in log order.",
         [
             Stop(replication.record_match, "peer == 'S5' and index == 8"),
             Stop(replication.entries_to_apply, "state.commit_index == 8"),
@@ -70,4 +70,5 @@ FIGURE = Figure(
     play,
     "§5.3; raft_threads/log.py, and the rules for leaders in raft_threads/replication.py.",
     NO_OP_LEFT_OUT,
+    is_about_logs=True,
 )

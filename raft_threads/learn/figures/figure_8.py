@@ -6,7 +6,7 @@ Each `play_...` plays one picture. tests/cluster/test_figure_8_on_servers.py ste
 from __future__ import annotations
 
 from raft_threads import election, replication
-from raft_threads.learn.figures.figure import FIVE, NO_OP_LEFT_OUT, Figure, draw_logs, without_the_no_op
+from raft_threads.learn.figures.figure import FIVE, NO_OP_LEFT_OUT, Figure, annotated, draw_logs, without_the_no_op
 from raft_threads.learn.rules.story_player import Player, Stop
 from raft_threads.learn.simulation.cluster import SimulatedCluster
 from raft_threads.server.options import Options
@@ -22,31 +22,32 @@ def play(player: Player) -> None:
     player.show(
         "(a) S1 leads term 2, and has replicated entry 2 only to S2",
         draw_logs(cluster),
-        "Entry 1 is committed. Two of five servers store entry 2.",
+        "Entry 1 is committed. Entry 2 (x=2) is not, because only two of five servers store it.",
         [Stop(replication.append_new_entries, "entries")],
     )
     play_b(cluster)
     player.show(
         "(b) S1 has crashed; S5 leads term 3, and appends another entry 2",
         draw_logs(cluster),
-        "S3, S4 and S5 elected it: none of them has S1's entry. S5 has not sent its own to another server.",
+        "S3, S4 and S5 could elect S5 because none of them has S1's entry. S5 has not replicated its own entry yet.",
         [Stop(election.is_at_least_as_up_to_date, "log.last_index == 1")],
     )
     play_c(cluster)
     player.show(
         "(c) S5 has crashed; S1 leads term 4, and continues replication",
         draw_logs(cluster),
-        "S1, S2 and S3 store entry 2 of term 2: a majority. But S1 must not commit it, since its term is not "
-        "4. Only S1 stores entry 3. Next comes (d) or (e).",
+        "Entry 2 (x=2) is on three of five servers, but S1 must not commit it. The entry dates from term 2, and S5 "
+        "holds one from term 3, so S5 could still win an election and overwrite it. S1's state machine is empty "
+        "because S1 has restarted, and has not committed anything since. Next comes (d) or (e).",
         [Stop(replication.append_new_entries, "entries and log.last_index == 1")],
     )
     play_d(cluster)
     player.show(
         "(d) S1 crashed before it could replicate entry 3; S5 leads term 5",
         draw_logs(cluster),
-        "S2, S3 and S4 elected it: its last entry is of term 3, theirs are of term 2 at most. S1 has restarted. "
-        "S1, S2 and S3 have deleted entry 2 of term 2, although they were a majority: so S1 was right not to commit "
-        "it. Now all five store entry 2 of term 3. S5 must not commit it either: its term is not 5.",
+        "S2, S3 and S4 voted for S5, because its last entry (term 3) is newer than theirs. S5 has overwritten x=2 "
+        "everywhere, although a majority stored it, so S1 was right not to commit it. Now all five store x=3. S5 must "
+        "not commit that yet either, because the entry dates from term 3, not from term 5.",
         [
             Stop(election.is_at_least_as_up_to_date, "log.last_term == 2"),
             Stop(replication.delete_conflicting_entries, "first_conflict(log, entries)"),
@@ -58,18 +59,19 @@ def play(player: Player) -> None:
     play_c(cluster)
     play_e(cluster)
     player.show(
-        "(e) instead of (d): S1 replicates entry 3, of its own term, on a majority",
+        "(e) instead of (d): S1 replicates entry 3, from its own term, on a majority",
         draw_logs(cluster),
-        "S1 may count the replicas of that entry. It commits entry 3, and with it all entries before.",
+        "Entry 3 dates from the current term, so S1 may commit it by counting replicas. That also commits all "
+        "entries before it, including x=2.",
         [Stop(replication.advance_commit_index, "index_stored_on_majority(state) == 3")],
     )
     play_after_e(cluster)
-    votes = cluster.state("S5").votes
+    votes = {voter: "votes for S5" if yes else "denies its vote" for voter, yes in cluster.state("S5").votes.items()}
     player.show(
         "After (e): S1 crashes, and S5 cannot win an election",
-        draw_logs(cluster, {voter: "votes for S5" if yes else "denies its vote" for voter, yes in votes.items()}),
-        "The last entries of S2 and S3 are of term 4, that of S5 is of term 3. So only S4 votes for it, now "
-        "and in any later term. Entry 2 can never be replaced.",
+        draw_logs(cluster, annotated(player, votes)),
+        "The logs of S2 and S3 end in term 4, and that of S5 ends in term 3. So only S4 votes for S5, now and in "
+        "any later term, and x=2 can never be overwritten.",
         [Stop(election.grants_vote, "state.log.last_term == request.term - 1")],
     )
 
@@ -139,4 +141,5 @@ FIGURE = Figure(
     play,
     "§5.4.2; `advance_commit_index` in raft_threads/replication.py. docs/debugging.md steps through it.",
     NO_OP_LEFT_OUT,
+    is_about_logs=True,
 )

@@ -30,9 +30,9 @@ def play(player: Player) -> None:
     player.show(
         f"S5 asks S3 and S4 for their votes in term {cluster.state('S5').current_term}",
         draw_logs(cluster, answers(cluster)),
-        "S1 and S2 are out of reach, so S5 needs both votes. But S3 belongs to both majorities: any two have a server "
-        f"in common. S3 accepted the entry of term {term_t}, which is newer than the last entry of S5. So it denies "
-        "its vote, and S5 is not elected.",
+        "S1 and S2 are out of reach, so S5 needs both votes. But any two majorities have a server in common, and "
+        f"here that is S3. S3 accepted the entry from term {term_t}, which is newer than the last entry of S5. So S3 "
+        "denies its vote, and S5 is not elected.",
         [Stop(election.is_at_least_as_up_to_date, f"log.last_term == {term_t}")],
     )
     cluster.elect("S3")
@@ -45,7 +45,7 @@ def play(player: Player) -> None:
         draw_logs(cluster, answers(cluster)),
         "S4 and S5 have elected S3, which has sent them its log. Now S3 votes for S5, as in the paper's figure, "
         f"in term U = {cluster.state('S5').current_term}. So every later leader has entry 2 (Leader Completeness, "
-        "Fig. 3). S1 has heard nothing, and still thinks that it leads.",
+        "Fig. 3). S1 has heard nothing, and still thinks it is the leader.",
         [Stop(election.is_at_least_as_up_to_date, "log.last_index == last_log_index == 3")],
     )
 

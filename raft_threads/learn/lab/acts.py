@@ -84,7 +84,7 @@ def restart(run: Run, *servers: str) -> None:
             try:
                 run.cluster.restart(server)
             except StorageError as error:
-                tell_of_loss(run.moments, PERSISTENCE, f"{server} refuses to start: {error}")
+                tell_of_loss(run.moments, PERSISTENCE, f"{server} cannot start: {error}")
 
 
 def timeout(run: Run, *servers: str) -> None:
@@ -125,8 +125,10 @@ def lose(run: Run, number: int) -> None:
     for flight in [flight for flight in run.cluster.network.under_way() if flight.number == number]:
         is_answer = type(flight.message) in REPLY_TO.values()
         asks = flight.receiver if is_answer else flight.sender
-        why = f"It was on its way from {flight.sender} to {flight.receiver}. {asks} gets no answer, and will ask again."
-        run.moments.tell(Words("You lose a message", why, "F2.Leaders.3", 2))
+        why = (
+            f"It was on its way from {flight.sender} to {flight.receiver}. {asks} gets no reply, so it will ask again."
+        )
+        run.moments.tell(Words("You drop a message", why, "F2.Leaders.3", 2))
         run.cluster.network.lose(number)
 
 
@@ -151,7 +153,7 @@ def pre_vote(run: Run) -> None:
     for boot in cluster.running.values():
         boot.node.monitor.options = cluster.options
     is_on = cluster.options.pre_vote
-    why = "A server first asks whether it would win. So one that was cut off does not depose the leader."
+    why = "A server first asks whether it would win. So a server that was disconnected does not depose the leader."
     run.moments.tell(Words(f"The servers {'use' if is_on else 'no longer use'} Pre-Vote", why, "", 2), pre_vote=is_on)
 
 
@@ -183,7 +185,7 @@ def add(run: Run, leader: str) -> None:
     """Start another server, and have the leader add it to the cluster (§6)."""
     count = len(run.cluster.servers)
     if count >= MOST_SERVERS:
-        raise BadQuestion(f"there are {count} servers already, and no place for more")
+        raise BadQuestion(f"there are {count} servers already, and there is no room for more")
     server = f"{run.cluster.servers[0][0]}{count + 1}"
     run.cluster.start_newcomer(server)
     ask(run, f"add {server}", leader, ChangeMembers(Change.ADD, (f"{server}={address_of(server)}",), PATIENCE))
@@ -203,7 +205,7 @@ def ask(run: Run, text: str, server: str, request: Any) -> None:
     def main() -> None:
         at, answer = server, None
         for _ in range(MOST_TRIES):
-            asks = Words(f"A client asks {at}: {text}", "Only the leader can do that.", "S8.1")
+            asks = Words(f"A client asks {at}: {text}", "Only the leader handles clients' requests.", "S8.1")
             moments.tell(asks, client=number, text=text, server=at)
             answer = Exchange(cluster.network, "client", at, request).wait(PATIENCE * SECOND)
             if not (isinstance(answer, Refusal) and answer.outcome is Outcome.NOT_LEADER):
@@ -218,10 +220,10 @@ def ask(run: Run, text: str, server: str, request: Any) -> None:
 def answer_to(text: str, answer: Any) -> Words:
     """Return the words for what a client hears."""
     if isinstance(answer, Refusal):
-        fate = "may have been executed, or not" if answer.outcome is Outcome.UNKNOWN else "failed"
+        fate = "may or may not have been executed" if answer.outcome is Outcome.UNKNOWN else "failed"
         return Words(f"The client hears: {text} {fate}", f"{answer.message[:1].upper()}{answer.message[1:]}.", "", 2)
     if answer is None or isinstance(answer, Refused):
-        return Words(f"The client gets no answer: {text}", "The command may have been executed, or not.", "S8.3", 2)
+        return Words(f"The client gets no answer: {text}", "The command may or may not have been executed.", "S8.3", 2)
     value = json.loads(answer.result).get("value") if isinstance(answer, CommandResult) else None
     if value is not None:
         return Words(f"The client reads {value}", "The leader answered without writing to its log.", "S8.8", 2)

@@ -49,8 +49,8 @@ def build_parser() -> argparse.ArgumentParser:
     """Return the parser of the lab's arguments."""
     parser = argparse.ArgumentParser(
         prog=prog("lab"),
-        description="Watch a live cluster in the browser: our own servers, in virtual time. Ctrl-C ends it.",
-        epilog="WHAT can be a figure, like figure-8; a scenario, like story; break F2.Leaders.4, to see what is lost "
+        description="Watch a live cluster in the browser: our own servers, in virtual time. Ctrl-C stops it.",
+        epilog="WHAT can be a figure, like figure-8; a scenario, like story; break F2.Leaders.4, to see what fails "
         "without that rule; or trace FILE, a run that --trace or your own Raft has written.",
     )
     parser.add_argument("play", nargs="*", metavar="WHAT", help="what to play (default: a cluster of your own)")
@@ -61,7 +61,7 @@ def build_parser() -> argparse.ArgumentParser:
     parser.add_argument("--port", type=int, default=8000, metavar="N", help="0 for any free port (default: 8000)")
     parser.add_argument("--open", action="store_true", help="open the page in a browser")
     parser.add_argument(
-        "--save", type=Path, metavar="FILE.html", help="write a page that plays this in any browser, and end"
+        "--save", type=Path, metavar="FILE.html", help="write a page that plays this in any browser, and exit"
     )
     return parser
 
@@ -96,7 +96,7 @@ def serve(port: int, opens: bool, settings: Settings, trace: list[Moment]) -> in
         print(f"{prog('lab')}: cannot listen on port {port}: {error}; --port 0 takes any free one", file=sys.stderr)
         return 1
     with serving(server):
-        print(f"{server.url}  (Ctrl-C ends it)", flush=True)
+        print(f"{server.url}  (Ctrl-C stops it)", flush=True)
         if opens:
             open_in_browser(server.url)
         try:

@@ -36,6 +36,8 @@ class Moments:
         self.told: list[Moment] = []
         # Whether cuts only decide which messages arrive, and are not part of the story.
         self.is_staged = False
+        # Whether the page gives the logs its large space.
+        self.is_about_logs = False
         self._now = now
         self.begin([])
 
@@ -54,10 +56,10 @@ class Moments:
         self._cut: set[environment.Link] = set()
         self._servers = list(servers)
         if servers and self.told:
-            words = Words("The figure begins again", "Its servers are new.", "", 3)
+            words = Words("The figure starts over", "It uses new servers.", "", 3)
             self.tell(words, servers=list(servers), again=True)
         elif servers:
-            self.tell(servers=list(servers))
+            self.tell(servers=list(servers), **({"about_logs": True} if self.is_about_logs else {}))
 
     def tell(self, words: Optional[Words] = None, **details: Any) -> None:
         """Add a moment."""
@@ -85,14 +87,14 @@ class Moments:
         if isinstance(record, events.Event):
             self._tell_of_server(record, thread, remarks)
         elif isinstance(record, environment.Crashed):
-            words = Words("crashes", "Only what is on disk is left.", "F2.State.3", 3, "§5.5")
+            words = Words("crashes", "It keeps only what is on its disk.", "F2.State.3", 3, "§5.5")
             self.tell(words, s=record.server, set=self._volatile(record.server))
         elif isinstance(record, environment.LinksCut):
             self._cut |= set(record.links)
-            self._tell_of_links("The network is cut", "Messages on these links are lost.")
+            self._tell_of_links("The network is partitioned", "Messages that would cross the wall are lost.")
         elif isinstance(record, environment.LinksHealed):
             self._cut -= set(record.links)
-            self._tell_of_links("The network is whole again", "Servers that were cut off get what they missed.")
+            self._tell_of_links("The partition has healed", "Servers that were disconnected get what they missed.")
 
     def _volatile(self, server: str) -> dict[str, Any]:
         """Return what changes when a server loses all but its disk."""

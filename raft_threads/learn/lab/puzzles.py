@@ -39,10 +39,10 @@ def time_out(server: str, time: int) -> Move:
 
 # n2 leads term 1. It is cut off, and takes a command that no other server gets. n1 is elected.
 LEFT_BEHIND = [
-    Move("Cut off n2, the leader.", 400_000, ["cut-off", "n2"]),
+    Move("Disconnect n2, the leader.", 400_000, ["cut-off", "n2"]),
     Move("Write a value through n2.", 410_000, ["put", "x", "1", "n2"]),
     time_out("n1", 500_000),
-    Move("Heal the network.", 600_000, ["heal"]),
+    Move("Heal the partition.", 600_000, ["heal"]),
 ]
 
 PUZZLES = [
@@ -54,12 +54,12 @@ PUZZLES = [
     ),
     Puzzle(
         "F2.RequestVote.2.2",
-        "A voter does not look at the candidate's log. Can a new leader miss a committed entry?",
+        "A voter does not look at the candidate's log. Can a new leader lack a committed entry?",
         THREE,
         [
-            Move("Cut off n3.", 400_000, ["cut-off", "n3"]),
+            Move("Disconnect n3.", 400_000, ["cut-off", "n3"]),
             Move("Write a value. Wait until it is committed.", 410_000, ["put", "x", "1", "n2"]),
-            Move("Heal the network.", 500_000, ["heal"]),
+            Move("Heal the partition.", 500_000, ["heal"]),
             time_out("n3", 500_001),
         ],
         begins=300_000,
@@ -73,7 +73,7 @@ PUZZLES = [
     ),
     Puzzle(
         "F2.AppendEntries.2",
-        "A follower appends entries, whatever comes before them. Can two logs differ below an entry that both have?",
+        "A follower skips the consistency check. Can two logs share an entry, yet differ before it?",
         THREE,
         [*LEFT_BEHIND, time_out("n3", 601_000)],
         begins=300_000,
@@ -83,7 +83,7 @@ PUZZLES = [
         "A server forgets its vote when it crashes. Can a term have two leaders again?",
         THREE,
         [
-            Move("Cut the link between n1 and n3.", 9_000, ["cut", ["n1", "n3"], ["n3", "n1"]]),
+            Move("Disconnect n1 from n3.", 9_000, ["cut", ["n1", "n3"], ["n3", "n1"]]),
             time_out("n1", 10_000),
             Move("Crash n2 once it has sent its vote.", 31_000, ["crash", "n2"]),
             Move("Restart n2.", 31_500, ["restart", "n2"]),
@@ -92,7 +92,7 @@ PUZZLES = [
     ),
     Puzzle(
         "F2.Leaders.4",
-        "Figure 8: a leader commits what a majority stores, whatever its term. Can S5 still replace a committed entry?",
+        "Figure 8: a leader commits any entry on a majority, even from an old term. Can S5 overwrite such an entry?",
         {"play": "figure-8", "scene": 1},
         [
             Move("Restart S1.", FIGURE_8_B + 2, ["restart", "S1"]),

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import io
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, nullcontext
 from typing import Callable, Optional
 
@@ -35,6 +35,7 @@ class PageStage(StillStage):
         self._watcher: Optional[Watcher] = None
         # The first heading comes before the cluster, and the page can't show a time without one.
         self._heading: Optional[tuple[str, str]] = None
+        self._notes: Mapping[str, str] = {}
 
     def play(self, cleanup: ExitStack) -> None:
         """Play the story to its end. Raises TakenOver at the scene of the settings."""
@@ -42,6 +43,7 @@ class PageStage(StillStage):
         if rule:
             self._play_schedule(RULES[rule])
         elif name in FIGURES:
+            self._moments.is_about_logs = FIGURES[name].is_about_logs
             FIGURES[name].play(self)
         else:
             story = STORIES[name]
@@ -56,7 +58,7 @@ class PageStage(StillStage):
         self.scene("What will happen", rule.read, rule.schedule.story)
         outcome = play_schedule.play(rule.schedule, seed, player=self)
         if outcome.error is None:
-            self._moments.tell(Words("Nothing is lost", outcome.ending if is_planned else "", "", 2))
+            self._moments.tell(Words("No property is violated", outcome.ending if is_planned else "", "", 2))
         elif outcome.lost is not None and is_planned:
             tell_of_loss(self._moments, outcome.lost.property, outcome.lost.detail, outcome.lost.evidence)
         else:
@@ -76,6 +78,10 @@ class PageStage(StillStage):
     def line(self, text: str = "", style: str = "") -> None:
         """Leave out what is for terminals."""
 
+    def annotate(self, notes: Mapping[str, str]) -> None:
+        """Keep the `notes` for the next scene."""
+        self._notes = notes
+
     def show(self, title: str, picture: Sequence[str], look: str, stops: Sequence[Stop]) -> None:
         """Tell of a figure's scene. The page draws its own picture."""
         assert self._watcher is not None
@@ -89,7 +95,10 @@ class PageStage(StillStage):
             self._tell_of_scene(*self._heading)
 
     def _tell_of_scene(self, title: str, text: str) -> None:
-        self._moments.tell(scene=self._scenes, title=title, text=text)
+        self._moments.tell(
+            scene=self._scenes, title=title, text=text, **({"notes": self._notes} if self._notes else {})
+        )
+        self._notes = {}
         if self._scenes == self._settings.scene:
             raise TakenOver
         self._scenes += 1

@@ -5,7 +5,7 @@ The story decides what happens. Its player decides how that is shown: in a termi
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, nullcontext
 from pathlib import Path
 from typing import Any, Callable, NamedTuple
@@ -50,6 +50,9 @@ class Player:
 
     def watch(self, cluster: SimulatedCluster) -> None:
         """Prepare to show a cluster that is about to start."""
+
+    def annotate(self, notes: Mapping[str, str]) -> None:
+        """Take the next scene's notes beside each server's log. Only a player that draws logs itself needs them."""
 
     def show(self, title: str, picture: Sequence[str], look: str, stops: Sequence[Stop]) -> None:
         """Show a scene of a figure: a `picture` of the cluster, what to `look` at, and breakpoints on the way there."""

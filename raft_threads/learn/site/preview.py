@@ -29,5 +29,5 @@ class Files(SimpleHTTPRequestHandler):
 def serve(directory: Path, port: int) -> None:
     """Serve `directory` until Ctrl-C. Raises OSError and OverflowError if it can't listen on `port`."""
     with LocalServer(port, partial(Files, directory=str(directory))) as server, suppress(KeyboardInterrupt):
-        print(f"{server.url}  (Ctrl-C ends it)", flush=True)
+        print(f"{server.url}  (Ctrl-C stops it)", flush=True)
         server.serve_forever()

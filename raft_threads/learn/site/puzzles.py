@@ -25,7 +25,7 @@ CUTS: list[list[Any]] = [["cut", [one, other], [other, one]] for one, other in L
 MOVES: list[list[Any]] = [*CUTS, *(["timeout", server] for server in ("n1", "n2", "n3"))]
 # The moves that solve it, and what each is good for.
 SOLUTION = {
-    MOVES.index(CUTS[0]): "n1 and n2 can’t hear of each other now. Both can reach n3.",
+    MOVES.index(CUTS[0]): "n1 and n2 can’t reach each other now, but both can reach n3.",
     MOVES.index(["timeout", "n1"]): "n1 asks n3 for its vote in term 1. n2 does not hear of that.",
     MOVES.index(["timeout", "n2"]): "So n2 starts term 1, too. It also asks n3.",
 }

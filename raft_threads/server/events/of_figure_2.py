@@ -33,7 +33,15 @@ class Restarted(Event):
         if not self.entries and not self.state.term:
             why = "All servers start as followers, and wait for a leader."
             return Words(sentence, short, why, size=2, mark="start")
-        return Words(sentence, short, "Term, vote and log were on disk.", "F2.State.3", 2, "start", read="§5.5")
+        return Words(
+            sentence,
+            short,
+            "Its term, its vote and its log have survived on disk.",
+            "F2.State.3",
+            2,
+            "start",
+            read="§5.5",
+        )
 
 
 @dataclass(frozen=True)
@@ -80,7 +88,7 @@ class VoteGranted(Event):
 
     def words(self) -> Words:
         sentence = f"votes for {self.candidate} in term {self.state.term}"
-        why = "A server votes once per term, for an up-to-date log."
+        why = "A server votes once per term, and only for a candidate whose log is up-to-date."
         return Words(sentence, f"votes for {self.candidate}", why, "F2.RequestVote.2", mark="vote")
 
 
@@ -119,7 +127,7 @@ class VoteReceived(Event):
 
     def words(self) -> Words:
         sentence = f"gets {self.voter}'s vote" if self.granted else f"gets no vote from {self.voter}"
-        return Words(sentence, why="It needs a majority of the servers.", rule="F2.Candidates.2", size=0)
+        return Words(sentence, why="It needs votes from a majority of the servers.", rule="F2.Candidates.2", size=0)
 
 
 class BecameLeader(Event):
@@ -142,7 +150,7 @@ class SteppedDown(Event):
         if self.state.leader_id:
             why, rule = f"{self.state.leader_id} has won this term.", "F2.Candidates.3"
         elif self.state.voted_for == self.server:  # the term is still the same
-            why, rule, size = "It no longer has a majority to lead.", "", 3
+            why, rule, size = "It can no longer lead a majority.", "", 3
         else:
             why, rule = "A newer term has begun.", "F2.AllServers.2"
         sentence = f"steps down: now a follower in term {self.state.term}"
@@ -201,10 +209,10 @@ class CommitAdvanced(Event):
         first, last = self.previous + 1, self.state.commit_index
         short = f"commits {range_text(first, last)}"
         if self.state.role is Role.LEADER:
-            why = "A majority of the servers stores it."
+            why = f"A majority of the servers stores entry {last}."
             return Words(f"commits {span_text(first, last)}", short, why, "F2.Leaders.4", size=2, mark="commit")
         sentence = f"learns that {span_text(first, last)} {'is' if first == last else 'are'} committed"
-        why = f"{self.state.leader_id}'s messages say how far it has committed."
+        why = f"{self.state.leader_id}'s AppendEntries carries its commit index."
         return Words(sentence, short, why, "F2.AppendEntries.5", mark="commit")
 
 

@@ -41,7 +41,7 @@ class CatchUpBegan(Event):
     def words(self) -> Words:
         sentence = f"sends its log to {listed(self.learners)}, which cannot vote yet"
         why = "A new server can't vote until it has caught up."
-        return Words(sentence, f"brings up {', '.join(self.learners)}", why, "S6.8", size=2, mark="append")
+        return Words(sentence, f"catches up {', '.join(self.learners)}", why, "S6.8", size=2, mark="append")
 
 
 @dataclass(frozen=True)
@@ -54,7 +54,7 @@ class CatchUpRoundEnded(Event):
 
     def words(self) -> Words:
         sentence = f"has brought {self.learner} up to date in {self.seconds * 1000:.0f} ms"
-        return Words(sentence, why="If that was quick, the new server has caught up.", rule="S6.9")
+        return Words(sentence, why="A new server has caught up once such a round is short.", rule="S6.9")
 
 
 @dataclass(frozen=True)
@@ -92,7 +92,7 @@ class SnapshotTaken(Event):
 
     def words(self) -> Words:
         last = self.metadata.last_included_index
-        why = "It replaces the entries up to there."
+        why = "The snapshot replaces these entries in its log."
         short = f"snapshot {range_text(1, last)}"
         return Words(f"takes a snapshot up to entry {last}", short, why, "S7.4", size=2, mark="commit")
 
@@ -125,7 +125,7 @@ class StateMachineReset(Event):
     metadata: SnapshotMetadata
 
     def words(self) -> Words:
-        why = "The entries before it are gone."
+        why = "The entries that the snapshot replaces are no longer in its log."
         return Words("resets its state machine to the snapshot", why=why, rule="F13.8", size=0)
 
 
@@ -139,7 +139,7 @@ class ReadServed(Event):
     read_index: int
 
     def words(self) -> Words:
-        why = "A majority must first confirm that it still leads. The log does not grow."
+        why = "A majority has confirmed that it is still the leader, so the read needs no log entry."
         return Words("answers a read", f"reads at {self.read_index}", why, "S8.8", mark="applied")
 
 
@@ -151,7 +151,7 @@ class PreVoteBegan(Event):
 
     def words(self) -> Words:
         why = "Its term stays as it is until a majority says yes."
-        return Words("asks for votes in advance", "asks first", why, mark="election")
+        return Words("asks for pre-votes", "pre-vote", why, mark="election")
 
 
 @dataclass(frozen=True)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from raft_threads.messages import Reply, Request
+from raft_threads.messages import AppendEntries, AppendEntriesReply, Reply, Request
 from raft_threads.server.events.event import Event, Words
 
 
@@ -31,6 +31,19 @@ class ReplySent(Event):
     peer: str
     message: Request
     reply: Reply
+
+    def words(self) -> Words:
+        """Return why an AppendEntries was rejected. Nothing else tells of that, because it changes no state."""
+        request, reply = self.message, self.reply
+        if not (isinstance(request, AppendEntries) and isinstance(reply, AppendEntriesReply)) or reply.success:
+            return Words("")
+        rejects, before = f"rejects {self.peer}'s AppendEntries", request.prev_log_index
+        if request.term < reply.term:
+            why = f"The reply tells {self.peer} of the newer term, {reply.term}."
+            return Words(f"{rejects}: term {request.term} is over", why=why, rule="F2.AppendEntries.1")
+        problem = "is missing" if self.state.last_log_index < before else f"is not from term {request.prev_log_term}"
+        why = f"The consistency check has failed, so {self.peer} will try again from an earlier entry."
+        return Words(f"{rejects}: entry {before} {problem}", why=why, rule="F2.AppendEntries.2")
 
 
 @dataclass(frozen=True)
@@ -70,7 +83,7 @@ class PeerLostEntries(Event):
 
     def words(self) -> Words:
         cure = f"remove {self.peer} from the cluster, then add it again"
-        why = f"{self.peer} refuses what it had acknowledged."
+        why = f"{self.peer} rejects AppendEntries for entries that it had already acknowledged."
         return Words(
             f"finds that {self.peer} has lost entries from its disk: {cure}", why=why, rule="F2.State.3", size=2
         )

@@ -53,7 +53,7 @@ def test_the_text_has_a_column_for_each_server_and_a_line_for_each_event() -> No
         " 0.020000  L1  |   |   n1 applies 1: x=1",
         " 0.021000  |   |   |   ... 2 messages of no effect",
         " 0.025000      |   |   n1 crashes",
-        " 0.026000      |   |   ~~~ cut: n2–n3 ~~~",
+        " 0.026000      |   |   ~~~ partition: n2–n3 ~~~",
     ]
 
 

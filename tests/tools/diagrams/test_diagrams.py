@@ -94,9 +94,9 @@ def test_what_is_lost_as_it_was_lost_before_is_of_no_effect() -> None:
 def test_a_partition_is_told_by_its_parts_and_other_cuts_link_by_link() -> None:
     story = "start; cut n1-n3 n2-n3; send n1 n2 ask; cut n3-n4; send n1 n2 ask; heal n3>n4 n3>n1; send n1 n2 ask; "
     first, second, third = draw_up(Script("n1", "n2", "n3", "n4", story=story + "heal n1>n3 n4>n3 n2-n3").run()).bands
-    assert (first.label, first.groups) == ("cut: n1–n3, n2–n3", ())
-    assert (second.label, second.groups) == ("cut: n1 n2 n4 | n3", (("n1", "n2", "n4"), ("n3",)))
-    assert (third.label, third.groups) == ("cut: n2–n3, n1→n3, n4→n3", ())
+    assert (first.label, first.groups) == ("partition: n1–n3, n2–n3", ())
+    assert (second.label, second.groups) == ("partition: n1 n2 n4 | n3", (("n1", "n2", "n4"), ("n3",)))
+    assert (third.label, third.groups) == ("partition: n2–n3, n1→n3, n4→n3", ())
     assert first.last == second.first and second.last == third.first < third.last
 
 
@@ -127,7 +127,7 @@ def test_a_window_knows_what_came_before_and_shows_messages_that_cross_its_edges
     assert [(arrow.first, arrow.last, arrow.fate) for arrow in picture.arrows] == [(None, 0, "received")]
     picture = draw_up(run, Window(seconds[received - 2], seconds[received - 1]))
     leaving = [(arrow.first, arrow.last, arrow.fate) for arrow in picture.arrows]
-    assert leaving == [(0, None, "under way"), (1, None, "lost")]
+    assert leaving == [(0, None, "in flight"), (1, None, "lost")]
     assert draw_up(run, Window(1e6)).rows == []
 
 

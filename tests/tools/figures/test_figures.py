@@ -142,14 +142,16 @@ def test_figure_7_has_the_logs_of_the_paper_and_draws_who_voted_and_how_each_is_
     *_, elected, found, last = played("figure-7")
     assert ["".join(map(str, terms)) for terms in elected.terms()] == FIGURE_7
     assert ["".join(map(str, terms)) for terms in last.terms()] == [f"{FIGURE_7[0]}8"] * 7
-    assert elected.picture[6] == "(e)     [1] [1] [1] [4] [4] (4) (4)                      voted for it"
+    assert elected.picture[6] == "(e)    [1] [1] [1] [4] [4] (4) (4)                      voted for L"
     assert re.findall(r"^\((.)\).*voted", elected.text(), re.MULTILINE) == ["a", "b", "e", "f"]
-    assert re.findall(r"refused \w+", found.text()) == ["refused once"] * 2 + ["refused twice"] * 2
+    assert (
+        re.findall(r"\) +(rejected \w+)$", found.text(), re.MULTILINE) == ["rejected once"] * 2 + ["rejected twice"] * 2
+    )
     assert re.findall(r"^\((.)\).*deleted (.*)", last.text(), re.MULTILINE) == [
-        ("c", "11 to 11"),
-        ("d", "11 to 12"),
-        ("e", "6 to 7"),
-        ("f", "4 to 11"),
+        ("c", "11"),
+        ("d", "11–12"),
+        ("e", "6–7"),
+        ("f", "4–11"),
     ]
 
 
@@ -262,7 +264,7 @@ def test_figure_13_shows_the_chunks_as_they_were_sent() -> None:
     *full, last = [int(size.split()[0]) for size in arguments["data[]"]]
     assert full == [100, 100] and 0 < last < 100
     assert results == {"term": ["2", "2", "2"], "bytes_stored": ["100", "200", "all"]}
-    arguments, results = chunks_in(scene("figure-13", "S3 refuses a chunk"))
+    arguments, results = chunks_in(scene("figure-13", "S3 rejects a chunk"))
     assert arguments["term"] == ["1"] and results == {"term": ["2"], "bytes_stored": ["0"]}
 
 
@@ -284,6 +286,6 @@ def test_figure_13_plays_a_log_that_is_discarded_one_whose_tail_is_kept_and_a_re
     assert discarded.items == {"x": "9", "y": "9", "z": "9"}
     kept = scene("figure-13", "The snapshot describes a prefix").servers["S3"]
     assert (kept.snapshot_index, kept.terms, kept.commands) == (3, [1], ["x=2"])
-    refused = scene("figure-13", "S3 refuses a chunk")
+    refused = scene("figure-13", "S3 rejects a chunk")
     assert refused.servers["S3"].snapshot_index == 0 and refused.servers["S1"].role == "follower"
     assert [server.term for server in refused.servers.values()] == [2, 2, 2]

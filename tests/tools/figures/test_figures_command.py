@@ -42,7 +42,7 @@ def test_live_a_figure_tells_what_its_servers_do_between_the_same_scenes(capsys:
     assert command_line.main_of_demo(["figure-8", "--live"]) == 0
     live = capsys.readouterr().out
     assert re.search(r"(?s)\n-- \(a\).* ms  S1  has crashed\n.* ms  S5  has won .*\n-- \(b\)", live)
-    assert re.search(r"(?s)\n-- \(d\).*The figure begins again.*\n-- \(e\)", live)
+    assert re.search(r"(?s)\n-- \(d\).*The figure starts over.*\n-- \(e\)", live)
     assert all(paragraph in live for paragraph in printed("figure-8")[0].split("\n\n"))
 
 

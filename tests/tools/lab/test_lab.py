@@ -106,7 +106,13 @@ def test_the_same_acts_give_the_same_moments_however_often_the_page_asks() -> No
     assert moments_in(60) == in_one
     assert moments_in(3000) == in_one
     assert all(f'"act": {number}' in in_one for number in range(1, len(ACTS) + 1))
-    for what in ("commits entry", "takes a snapshot", "C_old,new", "hands leadership over", "The network is cut"):
+    for what in (
+        "commits entry",
+        "takes a snapshot",
+        "C_old,new",
+        "hands leadership over",
+        "The network is partitioned",
+    ):
         assert what in in_one
 
 
@@ -145,9 +151,27 @@ def test_a_silence_can_be_skipped_up_to_the_next_message(engine: Engine) -> None
 # What is said
 
 
+def test_figure_7_lists_each_rejection_that_it_counts_and_calls_no_follower_leader() -> None:
+    """§5.3: with the reason, and with the rule."""
+    with closing(Run(Settings(play="figure-7"))) as run:
+        told = run.moments.told
+    elected, repaired = (at for at, moment in enumerate(told) if moment.get("scene") in (3, 4))
+    rejections = [each for each in told[elected:repaired] if each.get("rule") == "F2.AppendEntries.2"]
+    assert sorted((each["s"], each["what"].partition(": ")[2]) for each in rejections) == [
+        ("a", "entry 10 is missing"),
+        ("b", "entry 10 is missing"),
+        ("e", "entry 10 is missing"),
+        ("e", "entry 7 is not from term 5"),
+        ("f", "entry 10 is not from term 6"),
+        ("f", "entry 6 is not from term 5"),
+    ]
+    assert told[0]["servers"] == ["L", *"abcdef"]
+
+
 def test_every_kind_of_event_has_words_or_is_listed_as_having_none() -> None:
     """The page explains each event by a rule of the book; some have none in the paper."""
-    assert {kind for kind in events.Event.__subclasses__() if "words" not in vars(kind)} == OF_HEARTBEATS
+    wordless = {kind for kind in events.Event.__subclasses__() if "words" not in vars(kind)}
+    assert wordless == OF_HEARTBEATS - {events.ReplySent}  # which has words for a rejection
     source = "".join(path.read_text(encoding="utf-8") for path in Path(events.__file__).parent.glob("*.py"))
     named = set(re.findall(r'"((?:F2|F13|S\d)\.[\w.]+)"', source))
     assert named and named <= RULES.keys()
@@ -236,7 +260,7 @@ def test_a_schedule_can_be_taken_over_like_a_figure(without: str) -> None:
 
 def test_a_schedule_lacks_the_rule_that_the_page_names_and_no_other() -> None:
     last = played_with(play="break F2.RequestVote.2.1", without="F2.Leaders.4").moments.told[-1]
-    assert last["what"] == "Nothing is lost"
+    assert last["what"] == "No property is violated"
 
 
 def test_a_server_that_refuses_its_disk_stays_down_and_the_page_says_why() -> None:
@@ -247,7 +271,7 @@ def test_a_server_that_refuses_its_disk_stays_down_and_the_page_says_why() -> No
         del played.cluster.disks["n2"].files["term_and_vote"]
         played.act("restart", "n2")
         assert "n2" not in played.cluster.running
-        assert "n2 refuses to start: n2/term_and_vote is missing" in str(played.moments.told[-1])
+        assert "n2 cannot start: n2/term_and_vote is missing" in str(played.moments.told[-1])
 
 
 def test_a_rule_that_is_left_out_is_a_difference_of_a_few_lines() -> None:
@@ -450,7 +474,7 @@ def test_a_saved_page_needs_no_other_file(tmp_path: Path, capsys: pytest.Capture
     path = tmp_path / "run.html"
     assert main(["--save", str(path), "break", "f2.leaders.4"]) == 0
     text = path.read_text(encoding="utf-8")
-    assert "Leader Completeness is lost" in text and str(path) in capsys.readouterr().out
+    assert "Leader Completeness is violated" in text and str(path) in capsys.readouterr().out
     assert not re.search(r'(src|href)="(?!data:)', text) and "import {" not in text and "\nexport " not in text
 
 

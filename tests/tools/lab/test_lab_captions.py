@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import json
+import math
 import re
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from functools import cache
+from itertools import combinations
 from typing import Any
 
 import pytest
@@ -36,7 +38,7 @@ CLAIMS = {
         S3 is elected | leader of term 1 @ S3
         votes from a majority | voted for S3 @ S1 S2; votes: 3 of 3 ✓ @ S3
 
-        S1 is cut off | 1 walls; candidate of term 4 @ S1; votes: 1 of 3 @ S1
+        S1 is disconnected | 1 walls; candidate of term 4 @ S1; votes: 1 of 3 @ S1
 
         S1 is connected again | 0 walls; follower of term 6 @ S1 S2
         S3 was a healthy leader ... which S3 wins | leader of term 6 @ S3""",
@@ -51,59 +53,61 @@ CLAIMS = {
         Term 4 ... S1 was the first | leader of term 4 @ S1""",
     "figure-6": """
         S1 leads | leader of term 3 @ S1
-        S1, S3 and S5 store entry 7: three of five servers, so S1 has committed it | solid 7/3 @ S1 S3 S5
+        S1, S3 and S5 store entry 7. That is three of five servers, so S1 has committed it | solid 7/3 @ S1 S3 S5
         Only two servers store entry 8, so it is not committed | dashed 8/3 @ S1 S3; entry 8: 2 of 5 @ S1
         S2 and S4 are behind | 5 entries @ S2; 2 entries @ S4
 
         reaches S5 again | 2 walls
         S5 is the third server that stores entry 8 | solid 8/3 @ S1 S3 S5; entry 8: 3 of 5 ✓ @ S1""",
     "figure-7": """
-        terms 1 to 3. In term 1 all logs are the same | solid 3/1 @ all
+        terms 1 to 3 ... will lead term 8. In term 1 all logs are the same | solid 3/1 @ all
         leads term 2, appends three commands | dashed 4/2 @ f; dashed 6/2 @ f
         leads term 3, appends five more, and crashes | dashed 7/3 @ f; 11 entries @ f; down @ f
 
-        term 4 ... its first command to all but (f) | solid 4/4 @ a b c d e leader
-        its second to all but (b) and (f) | solid 5/4 @ a c d e leader
-        The last two do not leave (e) before it crashes | dashed 6/4 @ e; dashed 7/4 @ e; down @ e f
+        term 4 ... its first command to all but (f) | solid 4/4 @ L a b c d e
+        its second to all but (b) and (f) | solid 5/4 @ L a c d e
+        It crashes before it can send the last two | dashed 6/4 @ e; dashed 7/4 @ e; down @ e f
 
-        terms 5 to 7 ... leads term 5 | solid 7/5 @ a c d leader
-        (c) leads term 6, (d) leads term 7 | dashed 11/6 @ c; dashed 12/7 @ d
+        terms 5 to 7 ... leads term 5 | solid 7/5 @ L a c d
+        (c) leads term 6, and (d) leads term 7 | dashed 11/6 @ c; dashed 12/7 @ d
 
-        the leader of term 8 ... next_index is 11 | leader of term 8 @ leader; 10 entries @ leader
-        (a) and (b) miss entries | 9 entries @ a; 4 entries @ b
-        (c) and (d) have extra ones, (e) and (f) both | 11 entries @ c f; 12 entries @ d; dashed 7/4 @ e
-        five votes: its own, and those of the other four | votes: 5 of 7 ✓ @ leader; 5 arcs @ leader
+        L comes to power in term 8 ... nextIndex is 11 | leader of term 8 @ L; 10 entries @ L
+        (a) and (b) are missing entries | 9 entries @ a; 4 entries @ b
+        (c) and (d) have extra ones, and (e) and (f) both | 11 entries @ c f; 12 entries @ d; dashed 7/4 @ e
+        five votes of seven | votes: 5 of 7 ✓ @ L; 5 arcs @ L
 
-        each log agrees with its own | dashed 10/6 @ all
+        each log agrees with its own ... entry 10 from term 6 | dashed 10/6 @ all
+        had no entry 10, and (f) had one from term 3, so they rejected it | rejected once @ a b; rejected twice @ e f
         extra entries of (c) and (d) ... stay for now | dashed 11/6 @ c; dashed 12/7 @ d
 
         term 8 gets index 11 ... all logs are the same | solid 11/8 @ all; 11 entries @ all""",
     "figure-8": """
         (a) S1 leads term 2, and has replicated entry 2 only to S2 | leader of term 2 @ S1; dashed 2/2 @ S1 S2
         Entry 1 is committed | solid 1/1 @ all
-        Two of five servers store entry 2 | entry 2: 2 of 5 @ S1; 2 arcs @ S1
+        Entry 2 (x=2) is not, because only two of five servers store it | entry 2: 2 of 5 @ S1; 2 arcs @ S1
 
         (b) S1 has crashed; S5 leads term 3 | down @ S1; leader of term 3 @ S5
-        another entry 2 ... S5 has not sent its own | dashed 2/3 @ S5; entry 2: 1 of 5 @ S5
-        S3, S4 and S5 elected it: none of them has S1's entry | voted for S5 @ S3 S4; dashed 2/2 @ S1 S2
+        another entry 2 ... S5 has not replicated its own | dashed 2/3 @ S5; entry 2: 1 of 5 @ S5
+        S3, S4 and S5 could elect S5 because none of them has S1's entry | voted for S5 @ S3 S4; dashed 2/2 @ S1 S2
 
         (c) S5 has crashed; S1 leads term 4 | down @ S5; leader of term 4 @ S1
-        S1, S2 and S3 store entry 2 of term 2 | dashed 2/2 @ S1 S2 S3
-        a majority. But S1 must not commit it, since its term is not 4 | entry 2: 3 of 5, but of term 2 @ S1
-        Only S1 stores entry 3 | dashed 3/4 @ S1
+        Entry 2 (x=2) is on three of five servers | dashed 2/2 @ S1 S2 S3; x=2 → …
+        S1 must not commit it. The entry dates from term 2 | entry 2: 3 of 5, but from term 2 @ S1
+        S5 holds one from term 3, so S5 could | dashed 2/3 @ S5
+        S1's state machine is empty because S1 has restarted | empty @ S1; state machine @ S1 S2 S3 S4
 
         (d) S1 crashed before it could replicate entry 3; S5 leads term 5 | 2 entries @ all; leader of term 5 @ S5
-        S2, S3 and S4 elected it ... of term 3 ... of term 2 ... S1 has restarted | follower of term 5 @ S1 S2 S3 S4
-        S1, S2 and S3 have deleted entry 2 of term 2 ... a majority: so S1 | dashed 2/3 @ all
-        all five store entry 2 of term 3. S5 must not ... not 5 | entry 2: 5 of 5, but of term 3 @ S5
+        S2, S3 and S4 voted for S5, because its last entry (term 3) | follower of term 5 @ S1 S2 S3 S4
+        S5 has overwritten x=2 everywhere, although a majority stored it, so S1 | dashed 2/3 @ all; x=2 → …
+        all five store x=3. S5 must not ... from term 3, not from term 5 | entry 2: 5 of 5, but from term 3 @ S5
 
-        (e) instead of (d): S1 replicates entry 3, of its own term, on a majority. S1 may | entry 3: 3 of 5 ✓ @ S1
-        commits entry 3, and with it all | solid 3/4 @ S1 S2 S3; solid 2/2 @ S1 S2 S3; x=4 @ S1 S2 S3; x=4 → ok
+        S1 replicates entry 3, from its own term, on a majority. Entry 3 ... S1 may | entry 3: 3 of 5 ✓ @ S1
+        also commits all ... x=2 | solid 3/4 @ S1 S2 S3; solid 2/2 @ S1 S2 S3; x=4 @ S1 S2 S3; x=4 → ok
 
         After (e): S1 crashes, and S5 cannot win | down @ S1; votes: 2 of 5 @ S5
-        S2 and S3 are of term 4, that of S5 is of term 3 | solid 3/4 @ S1 S2 S3; dashed 2/3 @ S5
-        only S4 votes for it | voted for S5 @ S4
-        Entry 2 can never be replaced | solid 2/2 @ S1 S2 S3""",
+        S2 and S3 end in term 4, and that of S5 ends in term 3 | solid 3/4 @ S1 S2 S3; dashed 2/3 @ S5
+        only S4 votes for S5 | voted for S5 @ S4
+        x=2 can never be overwritten | solid 2/2 @ S1 S2 S3""",
     "figure-9": """
         S1, the leader of term T = 2 | leader of term 2 @ S1
         S1, S2 and S3 store entry 2, which is S1's ... S4 and S5 do not have it | solid 2/2 @ S1 S2 S3
@@ -111,7 +115,7 @@ CLAIMS = {
 
         S5 asks S3 and S4 for their votes in term 3 | candidate of term 3 @ S5; follower of term 3 @ S3 S4
         S1 and S2 are out of reach | leader of term 2 @ S1; follower of term 2 @ S2
-        S3 belongs ... any two ... S3 accepted the entry of term 2 ... last entry of S5 | solid 2/2 @ S1 S2 S3
+        any two ... is S3. S3 accepted the entry from term 2 ... last entry of S5. So S3 | solid 2/2 @ S1 S2 S3
         S5 needs both votes ... S5 is not elected | votes: 2 of 5 @ S5; voted for S5 @ S4
 
         S5 can only be elected ... in term U = 5 ... has entry 2 | leader of term 5 @ S5; solid 2/2 @ all
@@ -130,7 +134,7 @@ CLAIMS = {
         S5 needs a majority of C_new and a majority ... only S3 of C_old | votes: 1 of 3 + 3 of 5 @ S5; 3 arcs @ S5
         S1 and S2 still use C_old, and elect S1 | votes for S1; C_old: 2 of 3 ✓""",
     "figure-11": """
-        A majority of C_new has it, but of C_old only S1 | C_new: 2 of 3 ✓; C_old: 1 of 3
+        A majority of C_new has the entry, but in C_old only S1 | C_new: 2 of 3 ✓; C_old: 1 of 3
         S2 and S3 could still elect | dashed 2/1 @ S1 S4 S5
 
         is committed, and the leader creates C_new | solid 2/1 @ all; dashed 3/1 @ S1
@@ -140,8 +144,9 @@ CLAIMS = {
         C_new is committed ... S2 never gets C_new | solid 3/1 @ S1 S3 S4 S5""",
     "figure-12": """
         S1 has seven entries, of which five are committed | 7 entries @ S1; solid 5/3 @ all
-        S1 leads, but is cut off: entries 6 and 7 | leader of term 3 @ S1; 1 walls; dashed 6/3 @ S1; dashed 7/3 @ S1
-        executed the five | x=0 y=9 @ all
+        S1 leads, but is disconnected | leader of term 3 @ S1; 1 walls
+        entries 6 and 7 have not reached | dashed 6/3 @ S1; dashed 7/3 @ S1
+        applied the five | x=0 y=9 @ all
 
         replaced entries 1 to 5 of S1 ... entry 6 ... S1 discarded | snapshot to 5 @ S1; dashed 6/3 @ S1
         last included index and term: 5 and 3 | solid 5/3 @ S2 S3
@@ -149,7 +154,7 @@ CLAIMS = {
         S1 crashes and restarts. S1 has loaded its state machine | follower of term 3 @ all; x=0 y=9 @ all
         Entries 6 and 7 are still in its log | dashed 6/3 @ S1; dashed 7/3 @ S1""",
     "figure-13": """
-        S3 is cut off, and S1 has compacted ... S3 needs entry 2, which S1 has | 1 walls; snapshot to 5 @ S1
+        S3 is disconnected, and S1 has compacted ... S3 needs entry 2, which S1 has | 1 walls; snapshot to 5 @ S1
         S3 has from index 2 on were never committed | solid 1/1 @ S2 S3; dashed 2/1 @ S3; dashed 3/1 @ S3
 
         S1 sends its snapshot in chunks, and S3 discards its entire log | 0 entries @ S1 S3
@@ -163,7 +168,7 @@ CLAIMS = {
         S3 retains entry 4 ... S3 has acknowledged entry 4 | dashed 4/1 @ all
         S1 has not counted that late reply, but S3 | entry 4: 1 of 3 @ S1
 
-        S3 refuses a chunk ... of term 1 | snapshot to 3 @ S1
+        S3 rejects a chunk ... from term 1 | snapshot to 3 @ S1
         S3 is in term 2, which S2 leads ... S1 discovers | leader of term 2 @ S2; follower of term 2 @ S1 S3""",
 }
 COUNTS = re.compile(r"\b(S?\d+|two|three|four|five|six|seven|majority)\b", re.IGNORECASE)
@@ -186,7 +191,7 @@ FACTS = """(async (moments, counts) => {
     for (const server of all('[data-server]')) {
       const { server: name, role, term } = server.dataset, arcs = all('.vote.given', server).length;
       own(role == 'down' ? role : `${role} of term ${term}`, name);
-      for (const text of all('.label, .store', server)) own(text.textContent, name);
+      for (const text of all('.label, .store text', server)) own(text.textContent, name);
       if (arcs) own(`${arcs} arcs`, name);
       const log = all(`[data-log=${name}]`)[0], replaced = all('.snapshot', log).length;
       for (const { dataset, classList } of all('.entry', log)) {
@@ -194,6 +199,7 @@ FACTS = """(async (moments, counts) => {
       }
       own(`${all('.entry', log).length} entries`, name);
       if (replaced) own(`snapshot to ${replaced}`, name);
+      for (const note of all(`[data-log=${name}] + small + .note`)) own(note.textContent, name);
     }
     for (const { dataset } of all('[data-message]')) own(`${dataset.message} from ${dataset.from}`, dataset.to);
     for (const { dataset } of all('[data-number]')) {
@@ -286,6 +292,19 @@ def test_a_candidate_is_seen_to_ask_all_others_or_the_sentence_says_why_not(page
 def test_a_server_that_has_not_started_does_not_look_crashed(page: Browser) -> None:
     assert "not started @ all" in facts(page, figure("figure-1"), [1])[0]
     assert page.ask("!document.querySelector('.down')")
+
+
+@pytest.mark.parametrize("scheme", ["light", "dark"])
+def test_the_eight_terms_of_figure_7_have_eight_colours(page: Browser, scheme: str) -> None:
+    """Any two differ clearly in red, green or blue."""
+    page.prefer(prefers_color_scheme=scheme)
+    with styled(page):
+        colours = page.ask("""import('/drawing.js').then(({ svg, term }) => [1, 2, 3, 4, 5, 6, 7, 8].map(number => {
+          const disc = document.body.appendChild(svg('circle', { class: `disc ${term(number)}` }));
+          return getComputedStyle(disc).fill.match(/\\d+/g).map(Number);
+        }))""")
+    page.prefer()
+    assert min(math.dist(one, other) for one, other in combinations(colours, 2)) > 30
 
 
 def test_a_committed_configuration_is_not_dashed(page: Browser) -> None:

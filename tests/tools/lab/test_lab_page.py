@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import subprocess
 import sys
 import urllib.parse
@@ -83,7 +84,7 @@ def test_it_waits_for_a_guess_and_then_one_server_is_elected(page: Browser, url:
     """A candidate gets votes, then there is one leader; the timers of the followers run down."""
     page.open(url)
     page.until("document.body.dataset.waiting == 'true'")
-    assert "Which timer" in headline(page)
+    assert "time out first" in headline(page)
     page.press("+")
     page.click("[data-server=n2]")
     page.until("document.querySelector('[data-role=candidate] .vote.given')")
@@ -97,12 +98,23 @@ def test_it_waits_for_a_guess_and_then_one_server_is_elected(page: Browser, url:
     assert page.ask("document.querySelectorAll('[data-server]').length") == 5
 
 
+def test_the_first_screen_gives_one_instruction_and_numbers_what_follows(page: Browser, url: str) -> None:
+    """No button competes with the headline, and nothing in the list looks like a radio button."""
+    page.open(url)
+    page.until("document.body.dataset.waiting == 'true'")
+    assert re.findall(r"(?i)\b(?:click|choose|guess)\b", page.ask("document.body.innerText")) == ["Click"]
+    colour = "getComputedStyle(document.querySelector('[data-do=%s]')).backgroundColor"
+    assert page.ask(colour % "play") == page.ask(colour % "step")
+    marks = "[...document.querySelectorAll('.beats li')].map(line => getComputedStyle(line, '::before'))"
+    assert page.ask(f"{marks}.map(mark => mark.content + mark.borderRadius)") == ['"1."0px', '"2."0px', '"3."0px']
+
+
 def test_a_stale_read_is_marked(page: Browser, url: str) -> None:
     """Beside the client; and the stores show which server knows more (§8)."""
     open_at(page, url, 10**8, play="break S8.8", without="S8.8")
     page.until("document.body.dataset.lost == 'Linearizability'")
     page.until("document.querySelector('.clients .wrong')?.textContent.includes('x = nothing')")
-    stores = "[...document.querySelectorAll('.store')].map(store => store.textContent)"
+    stores = "[...document.querySelectorAll('.store .items')].map(store => store.textContent)"
     assert {"empty", "x=1"} <= set(page.ask(stores))
 
 
@@ -189,7 +201,7 @@ def test_a_message_shows_its_fields_and_can_wait_or_be_lost(page: Browser, url: 
     assert "lost" not in page.ask("document.querySelector('.messages').textContent")
     page.press("l")
     page.until("document.querySelector('.messages').textContent.includes('lost')")
-    assert headline(page) == "You lose a message."
+    assert headline(page) == "You drop a message."
 
 
 @pytest.mark.soak
@@ -200,7 +212,7 @@ def test_a_line_drawn_with_the_mouse_cuts_the_links_that_it_crosses(page: Browse
     page.mouse("mouseMoved", 300, 270, button="left", buttons=1)
     page.mouse("mouseReleased", 560, 270, button="left", clickCount=1)
     page.until("document.querySelector('.cuts path')")
-    assert headline(page) == "The network is cut."
+    assert headline(page) == "The network is partitioned."
 
 
 # Time
@@ -232,9 +244,9 @@ def test_an_act_in_the_past_of_a_long_run_can_be_stopped(page: Browser, url: str
       lab.play = question => play({ ...question, to: Math.min(question.to, 500000) });
     })""")
     page.press("w")
-    page.until("/^The run is played again.*. of 1 s/.test(document.querySelector('.say').textContent)")
+    page.until("/^Replaying the run.*. of 1 s/.test(document.querySelector('.say').textContent)")
     page.press("Escape")
-    page.until("!document.querySelector('h1').textContent.startsWith('The run')")
+    page.until("!document.querySelector('h1').textContent.startsWith('Replaying')")
     assert page.ask("document.querySelector('.track').getAttribute('aria-valuemax')") == "3000"
 
 
@@ -288,7 +300,7 @@ def test_a_reader_breaks_a_rule_by_hand(page: Browser, url: str) -> None:
         page.press(key)
     page.until("document.body.dataset.lost == 'Election Safety'")
     page.click("[data-do=put-back]")
-    page.until("document.querySelector('h1').textContent == 'With the rule, nothing is lost.'")
+    page.until("document.querySelector('h1').textContent == 'With the rule, no property is violated.'")
     assert page.ask("document.body.dataset.lost") == ""
     assert "do no harm" in page.ask("document.querySelector('.puzzle').textContent")
 
@@ -324,7 +336,7 @@ def test_figure_8_goes_from_scene_to_scene_and_can_be_taken_over(page: Browser, 
         page.press(key)
         page.until(f"document.querySelector('h1').textContent.startsWith('({letter})')")
     assert page.ask(LOGS) == ["124", "12", "12", "1", "13"]
-    assert "entry 2: 3 of 5, but of term 2" in page.ask("document.querySelector('.servers').textContent")
+    assert "entry 2: 3 of 5, but from term 2" in page.ask("document.querySelector('.servers').textContent")
     assert not page.ask("document.querySelector('.cuts').childElementCount")
     page.press("f")
     parts = "header, .grow, .controls, .ring, .log-card"
@@ -404,14 +416,43 @@ def test_nothing_overlaps_and_nothing_is_cut_off(page: Browser, url: str, server
         assert page.ask(OVERLAPS) == []
 
 
-@pytest.mark.parametrize("figure", ["figure-7", "figure-8"])
-def test_on_a_phone_a_long_caption_leaves_room_for_the_picture(page: Browser, url: str, figure: str) -> None:
-    page.resize(390, 800)
+def open_scene(page: Browser, url: str, figure: str, number: int) -> None:
+    """Go to a scene of a figure. The first one is 1."""
     open_at(page, url, 1, play=figure)
     page.until("document.querySelector('.track .scene')")
-    for key in "nnnn":
+    for key in "n" * number:
         page.press(key)
+
+
+def box_of(page: Browser, selector: str) -> dict[str, float]:
+    """Return where an element is."""
+    box: dict[str, float] = page.ask(f"document.querySelector('{selector}').getBoundingClientRect().toJSON()")
+    return box
+
+
+@pytest.mark.parametrize(("figure", "scene"), [("figure-6", 1), ("figure-7", 5), ("figure-8", 3)])
+def test_a_figure_about_logs_gives_them_the_large_space(page: Browser, url: str, figure: str, scene: int) -> None:
+    """Its caption has the headline's colour, and nearly its size. On a phone, the picture follows below the logs."""
+    open_scene(page, url, figure, scene)
+    logs, ring = (box["width"] * box["height"] for box in (box_of(page, ".log-card"), box_of(page, ".ring")))
+    assert logs > ring and logs > 0.3 * page.ask("innerWidth * innerHeight")
+    style = "(({ color, fontSize }) => [color, parseFloat(fontSize)])(getComputedStyle(document.querySelector('%s')))"
+    (ink, large), (colour, size) = page.ask(style % "h1"), page.ask(style % ".say p")
+    assert colour == ink and size > 0.75 * large
     assert page.ask(OVERLAPS) == []
+    page.resize(390, 800)
+    page.press("Escape")  # waits for the next frame
+    assert box_of(page, ".log-card")["bottom"] < min(box_of(page, "footer")["top"], box_of(page, ".ring")["top"])
+    page.resize(390, 1000)
+    page.press("Escape")
+    assert page.ask(OVERLAPS) == []
+
+
+def test_after_a_figure_about_logs_a_cluster_has_the_large_space_again(page: Browser, url: str) -> None:
+    open_scene(page, url, "figure-8", 1)
+    page.click("[data-menu=cluster]")
+    page.click(".menu button")
+    page.until("document.querySelector('main .ring') && document.querySelector('aside .logs')")
 
 
 # The names of elements that overlap, or that reach beyond the window.

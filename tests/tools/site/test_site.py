@@ -140,7 +140,7 @@ def test_each_page_can_be_found_and_read_without_javascript(site: Path) -> None:
     for pattern in ("<title>(.+)</title>", '<meta name="description" content="(.+)">'):
         assert len({re.findall(pattern, text)[0] for text in texts}) == len(pages)
     safety = texts[1 + list(LESSONS).index("5.4-safety")]
-    assert "S1 must not commit it, since its term is not 4" in safety and "state.log.term_at(n)" in safety
+    assert "S1 must not commit it. The entry dates from term 2" in safety and "state.log.term_at(n)" in safety
 
 
 @pytest.mark.parametrize("name", LESSONS)
@@ -192,7 +192,7 @@ def page(site: Path, browser: Browser) -> Iterator[Browser]:
     [
         ("Crash the leader", "document.querySelector('[data-server=n2]').dataset.role == 'down'"),
         ("Write a value", "document.querySelector('.hero [data-index=\"2\"]')?.textContent.includes('x=1')"),
-        ("Cut off the leader", "document.querySelector('.hero path.cut')"),
+        ("Disconnect the leader", "document.querySelector('.hero path.cut')"),
     ],
     ids=["crash", "write", "cut"],
 )

@@ -32,7 +32,7 @@ WRITTEN = {
     "return state.voted_for != 'nobody'": "Election Safety is violated.",
     "return False": "No property of Figure 3 is violated here. But no leader is elected.",
     "return state.voted is None": "Line 2: AttributeError: 'State' object has no attribute 'voted'",
-    "return state.voted_for in (None, candidate_id)": "Nothing is lost, and the cluster works.",
+    "return state.voted_for in (None, candidate_id)": "No property is violated, and the cluster works.",
 }
 # Time goes by faster for what a page does at intervals, while `hurry` is a number.
 HURRY = """const real = setInterval;

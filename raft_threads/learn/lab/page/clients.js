@@ -2,8 +2,8 @@
 
 import { svg } from "./drawing.js";
 
-// How many questions are remembered, and how many of them are in sight.
-const [KEPT, SHOWN] = [4, 2];
+// How many questions are remembered, and how many of them are in sight. Fig. 8 is about the first of three writes that wait.
+const [KEPT, SHOWN] = [4, 3];
 const ANSWERS = {
   CommandResult: ({ result }, about) => {
     const { ok, value } = JSON.parse(result);
@@ -11,8 +11,8 @@ const ANSWERS = {
     if (value === undefined) return "ok";
     return about.endsWith("?") ? `${about.slice(0, -1)} = ${value ?? "nothing"}` : String(value ?? "nothing");
   },
-  Refusal: ({ outcome, leaderId }) => (outcome === "not_leader" ? `no: ${leaderId ? `${leaderId} leads` : "I don’t lead"}` : outcome),
-  Refused: () => "refused",
+  Refusal: ({ outcome, leaderId }) => (outcome === "not_leader" ? `no: ${leaderId ? `${leaderId} leads` : "not leader"}` : outcome),
+  Refused: () => "no connection",
   Registered: ({ clientId }) => `session ${clientId}`,
 };
 const QUESTIONS = {
@@ -20,7 +20,7 @@ const QUESTIONS = {
   Query: ({ query }) => `${query.replace("get ", "")}?`,
   Register: () => "a session?",
   ChangeMembers: () => "C_new",
-  TransferLeadership: ({ target }) => `lead, ${target}`,
+  TransferLeadership: ({ target }) => `transfer to ${target}`,
   TakeSnapshot: () => "snapshot",
 };
 
@@ -61,7 +61,7 @@ export function clientBox({ asked, lost }, time) {
   const lines = asked.slice(-SHOWN).map(({ says, answer }, index, shown) => {
     const heard = answer?.arrives <= time ? answer.says : "…";
     const wrong = isWrong && index === shown.length - 1;
-    return svg("text", { y: 17 * (index - shown.length) + 11, class: wrong ? "wrong" : "" }, `${says} → `, svg("tspan", {}, heard, wrong ? " ✗" : ""));
+    return svg("text", { y: 15 * (index - shown.length) + 10, class: wrong ? "wrong" : "" }, `${says} → `, svg("tspan", {}, heard, wrong ? " ✗" : ""));
   });
   const [who, width] = asked.at(-1).client === "operator" ? ["operator", 66] : ["client", 50];
   return [svg("rect", { width, height: 20, rx: 10 }), svg("text", { x: width / 2, y: 14, class: "who" }, who), lines];

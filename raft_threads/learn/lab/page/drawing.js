@@ -25,8 +25,8 @@ export const html = (tag, attributes, ...children) => fill(document.createElemen
 export const svg = (tag, attributes, ...children) => fill(document.createElementNS(NAMESPACE, tag), attributes, children);
 export const find = (selector) => document.querySelector(selector);
 
-// The class that gives a term its colour.
-export const term = (number) => (number ? `t${((number - 1) % 6) + 1}` : "t0");
+// The class that gives a term its colour. There are eight, because Fig. 7 has eight terms.
+export const term = (number) => (number ? `t${((number - 1) % 8) + 1}` : "t0");
 
 // Replace the content of an element if `key` is another one than last time.
 export function redraw(element, key, make) {

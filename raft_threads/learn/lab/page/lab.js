@@ -10,13 +10,13 @@ export const lab = {
   // What to say while an answer takes long: a debugger may have stopped the cluster.
   waiting: async () => {
     const { thread, place } = await ask("where");
-    return thread && [`${thread} has stopped at a breakpoint.`, `${place} · Type c at the debugger’s prompt to go on.`];
+    return thread && [`${thread} has stopped at a breakpoint.`, `${place} · Type c at the debugger’s prompt to continue.`];
   },
   // The page in one file, without a recording.
   savedPage: async () => (await fetch("saved.html")).text(),
   // Whether it can run a cluster, and not only play what is recorded.
   runs: true,
   // What to say when it does not answer; and when there is only a recording.
-  gone: ["The lab has ended.", "Start it again with: python3 run_demo.py lab. Then click “Play”."],
-  recorded: ["This is a recording.", "To act, start the lab: python3 run_demo.py lab"],
+  gone: ["The lab has stopped.", "Start it again with: python3 run_demo.py lab. Then click “Play”."],
+  recorded: ["This is a recording.", "To control the cluster yourself, start the lab: python3 run_demo.py lab"],
 };

@@ -18,7 +18,7 @@ export function counted(name, state, time, isOfVotes = false) {
     return { what: "votes", title: `votes for ${name}`, yes: yes(server.votes, Boolean) };
   }
   if (server.role !== "leader") return undefined;
-  if (readsAt(state, name, time)) return { what: "still leads", title: `${name} still leads, say`, yes: [name, ...(server.confirm ?? [])] };
+  if (readsAt(state, name, time)) return { what: "still leader", title: `${name} is confirmed by`, yes: [name, ...(server.confirm ?? [])] };
   const { decided } = server;
   const isDecided = isNew(decided?.at);
   // A leader counts for entries of its own term only.
@@ -29,7 +29,7 @@ export function counted(name, state, time, isOfVotes = false) {
   // An older entry that a majority stores is not committed by that (§5.4.2).
   const old = !isDecided && storing(entry).length < 2 && server.log.findLast((each) => !isOwn(each));
   if (old && !isCommitted(state, old) && councils(server, storing(old.index)).every(({ isEnough }) => isEnough)) {
-    return { what: `entry ${old.index}`, title: `entry ${old.index}, of term ${old.term}, is stored by`, yes: storing(old.index), by: server, old: old.term };
+    return { what: `entry ${old.index}`, title: `entry ${old.index}, from term ${old.term}, is stored by`, yes: storing(old.index), by: server, old: old.term };
   }
   return entry ? { what: `entry ${entry}`, title: `entry ${entry} is stored by`, yes: storing(entry), by: isDecided ? decided.by : server } : undefined;
 }

@@ -18,19 +18,19 @@ const figureItems = ({ catalogue: { figures, unlisted }, begin }, isOfPaper) =>
 
 function ruleItem({ catalogue, begin, leaveOut }, id) {
   const { says, loses } = catalogue.rules[id];
-  const how = loses && html("button", { class: "link", onclick: () => begin({ play: `break ${id}`, without: id }) }, `how ${loses} is lost`);
+  const how = loses && html("button", { class: "link", onclick: () => begin({ play: `break ${id}`, without: id }) }, `how ${loses} is violated`);
   return item(says, () => leaveOut(id), how, id);
 }
 
 const MENUS = {
   cluster: ({ player: { run, story }, catalogue, begin, beginTour }) => [
     [3, 5, 7, 9].map((servers) => item(`${servers} servers`, () => begin({ servers, seed: run.seed ?? 5 }))),
-    item("Another run, by chance", () => begin({ servers: run.servers ?? 5, seed: 1 + Math.floor(Math.random() * 9999) })),
+    item("Another random run", () => begin({ servers: run.servers ?? 5, seed: 1 + Math.floor(Math.random() * 9999) })),
     item("The first minute again", () => beginTour({ servers: run.servers ?? 5, seed: catalogue.begin_with.seed })),
     html("hr"),
     act("add", "Add a server"),
     act("slow", story.state.slow ? "Make the network fast again" : "Make the network slow"),
-    act("pre-vote", story.state.preVote ? "Elect without Pre-Vote again" : "Use Pre-Vote"),
+    act("pre-vote", story.state.preVote ? "Stop using Pre-Vote" : "Use Pre-Vote"),
     act("get", "Read x through the leader"),
   ],
   server: ({ player, chosen: [name] }) => [
@@ -38,7 +38,7 @@ const MENUS = {
     act("transfer", `Make ${name} the leader`),
     act("remove", `Remove ${name} from the cluster`),
     html("hr"),
-    player.story.state.names.map((other) => other !== name && item(`Cut the link to ${other}`, () => player.act("cut", [name, other], [other, name]))),
+    player.story.state.names.map((other) => other !== name && item(`Disconnect it from ${other}`, () => player.act("cut", [name, other], [other, name]))),
   ],
   figures: (page) => [
     html("h2", {}, "Stories"),
@@ -49,7 +49,7 @@ const MENUS = {
     act("lecture", "Show the picture and the logs only"),
   ],
   rules: (page) => [
-    html("h2", {}, "Begin with these"),
+    html("h2", {}, "Start with these"),
     page.catalogue.puzzles.map(({ rule }) => ruleItem(page, rule)),
     Object.keys(page.catalogue.rules).map((id, index, all) => [partOf(id) !== partOf(all[index - 1] ?? "") && html("h2", {}, partOf(id)), ruleItem(page, id)]),
   ],

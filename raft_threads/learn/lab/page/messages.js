@@ -11,21 +11,21 @@ export function drawLegend({ flights, servers }, votes) {
   const hasTimers = kinds.length < 4 && Object.values(servers).some(({ timer }) => timer);
   redraw(find(".legend"), `${votes} ${hasTimers} ${kinds.map(([text]) => text)}`, () => [
     votes && symbol("a vote that was counted", svg("path", { d: "M-13 0H10", class: "counted", "marker-end": "url(#arrow)" })),
-    hasTimers && symbol("time until an election", svg("circle", { r: 9, class: "timer", pathLength: 100, "stroke-dasharray": "70 200" })),
+    hasTimers && symbol("election timer", svg("circle", { r: 9, class: "timer", pathLength: 100, "stroke-dasharray": "70 200" })),
     kinds.map(([text, message]) => symbol(text, shapeOf(message))),
   ]);
 }
 
 function meaning({ kind, yes, entries }) {
-  if (kind.endsWith("VoteReply")) return yes ? "yes" : "no";
+  if (kind.endsWith("VoteReply")) return yes ? "vote granted" : "vote denied";
   const texts = {
     RequestVote: "asks for a vote",
-    PreVote: "asks in advance",
-    TimeoutNow: "hands over",
+    PreVote: "asks for a pre-vote",
+    TimeoutNow: "transfers leadership",
     AppendEntries: entries ? "carries entries" : "heartbeat",
-    AppendEntriesReply: yes ? "stored" : "refused",
+    AppendEntriesReply: yes ? "accepted" : "rejected",
   };
-  return texts[kind] ?? (kind.endsWith("Reply") ? "answer" : "client");
+  return texts[kind] ?? (kind.endsWith("Reply") ? "reply" : "client");
 }
 
 // Show the fields of a message beside it; and with `canAct`, what a click does.
@@ -36,11 +36,11 @@ export function drawMessage(message, number, canAct) {
   redraw(box, `${number} ${message.left}`, () => [
     html("h2", {}, `${message.kind}, ${message.ends.join(" to ")}`),
     html("dl", { class: "facts" }, Object.entries(message.fields).map(([name, value]) => [html("dt", {}, name), html("dd", {}, String(value))])),
-    canAct && html("small", {}, message.left ? "It waits. Click to let it go on" : "Click to lose it · Shift: hold it"),
+    canAct && html("small", {}, message.left ? "It is held. Click to release it" : "Click to drop it · Shift-click to hold it"),
   ]);
   const place = find(`[data-number="${number}"]`)?.getBoundingClientRect();
   if (!place) return;
-  const stage = find("main").getBoundingClientRect();
+  const stage = find(".picture").getBoundingClientRect();
   const below = place.bottom + 8 + box.offsetHeight < stage.bottom;
   box.style.left = `${Math.max(4, Math.min(place.left - stage.left - 60, stage.width - box.offsetWidth - 4))}px`;
   box.style.top = `${(below ? place.bottom + 8 : place.top - 8 - box.offsetHeight) - stage.top}px`;

@@ -34,16 +34,16 @@ export class Puzzle {
     const { acts: played, run } = player;
     const [made, total] = [this.made(played), played.length - this.given.length];
     const isOver = made === this.moves.length;
-    const text = [this.told?.total === total && this.told.text, isOver && "These are all moves. Click “Play” to see what is lost."];
+    const text = [this.told?.total === total && this.told.text, isOver && "That was the last move. Click “Play” to see which property is violated."];
     const playing = () => [
-      html("p", {}, "Crash servers, cut links, lose messages, let servers time out."),
+      html("p", {}, "You can crash servers, disconnect them, drop messages, and let servers time out."),
       html("ol", { class: "beats" }, this.moves.slice(0, made).map(({ text }) => html("li", { class: "done" }, text))),
       html("p", { class: "told" }, text.filter(Boolean).join(" ")),
       html(
         "div",
         { class: "acts" },
         html("button", { "data-do": "hint", disabled: isOver, onclick: () => this.hint(player) }, "Show the next move"),
-        html("button", { "data-do": "again", onclick: () => this.begin() }, "Begin again"),
+        html("button", { "data-do": "again", onclick: () => this.begin() }, "Start again"),
         html("small", {}, `${total} ${total === 1 ? "move" : "moves"} so far. It can be done in ${this.moves.length}.`),
       ),
     ];

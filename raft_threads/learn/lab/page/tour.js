@@ -4,6 +4,7 @@ import { html } from "./drawing.js";
 
 const roles = (state, role) => state.names.filter((name) => state.servers[name].role === role);
 const leaderOf = (state) => roles(state, "leader").sort((one, other) => state.servers[other].term - state.servers[one].term)[0];
+const votesGiven = (state) => state.names.filter((name) => state.servers[name].vote).length;
 const written = (state) => {
   const leader = state.servers[leaderOf(state)];
   return leader?.log.filter(({ text, index }) => text.includes("=") && index <= leader.commit).length ?? 0;
@@ -16,9 +17,9 @@ const STEPS = [
     text: "These servers will keep the same log. First they need a leader.",
     read: "§5.2",
     beats: [
-      ["Guess: click a server. Or click “Play”.", (state, then, tour) => tour.guess || leaderOf(state)],
-      ["A candidate asks the others for their votes. Each server has one vote per term.", (state) => roles(state, "candidate")[0] || leaderOf(state)],
-      ["With votes from a majority, it is the leader.", leaderOf],
+      ["One server’s election timer runs out, and that server becomes a candidate.", (state) => roles(state, "candidate")[0] || leaderOf(state)],
+      ["It asks the others for their votes. Each server has one vote per term.", (state) => leaderOf(state) || votesGiven(state) > 1],
+      ["With votes from a majority, it becomes the leader.", leaderOf],
     ],
   },
   {
@@ -32,7 +33,7 @@ const STEPS = [
   },
   {
     title: "Crash the leader",
-    text: "The others notice that its heartbeats are missing.",
+    text: "The others will notice, because its heartbeats stop.",
     read: "§5.2, §5.4",
     beats: [
       ["Choose the leader in the picture, and click “Crash”.", (state, then) => state.servers[then.leader]?.role === "down"],
@@ -40,11 +41,11 @@ const STEPS = [
     ],
   },
   {
-    title: "Cut off the leader",
+    title: "Disconnect the leader",
     text: "A leader without a majority can't commit anything.",
     read: "§5.2",
     beats: [
-      ["Choose the new leader, and click “Cut off”. Or draw a line between servers.", (state) => state.cut.length],
+      ["Choose the new leader, and click “Disconnect”.", (state) => state.cut.length],
       ["Write again. The servers on the other side elect a leader, and only they commit.", (state, then) => leaderOf(state) !== then.leader],
     ],
   },
@@ -60,12 +61,12 @@ const STEPS = [
   },
   {
     title: "Break a rule",
-    text: "What is a rule good for? Leave it out, and see what is lost.",
+    text: "To see why Raft needs a rule, leave it out and watch what goes wrong.",
     read: "§5.2, Figure 3",
     rule: "F2.RequestVote.2.1",
     beats: [
-      ["Leave out the rule that a server has one vote per term. Your run is played again without it.", (state, then, tour) => tour.without],
-      ["Two servers lead the same term. If not: choose two servers, one of them with Shift, and click “Time out”.", (state) => state.lost],
+      ["Leave out the rule that a server has one vote per term. The lab replays your run without it.", (state, then, tour) => tour.without],
+      ["Look for two leaders in one term. If there are none yet, choose two servers (the second with Shift), and click “Time out”.", (state) => state.lost],
     ],
   },
 ];
@@ -107,7 +108,7 @@ export class Tour {
       html(
         "ol",
         { class: "beats" },
-        beats.map(([line], index) => html("li", { class: done[index] ? "done" : index === here ? "here" : "" }, (index === 0 && guessed) || line)),
+        beats.map(([line], index) => html("li", { value: index + 1, class: done[index] ? "done" : index === here ? "here" : "" }, (index === 0 && guessed) || line)),
       ),
       html(
         "div",

@@ -45,7 +45,7 @@ python.onStage((stage, share) => {
 Object.assign(lab, {
   catalogue: async () => ({ ...(await (await file("catalogue.json")).json()), site: new URL("../", import.meta.url).href }),
   play,
-  waiting: async () => (python.stage() === "ready" ? undefined : [`Python is loading: ${Math.round(100 * done)}%.`, "Then your click comes."]),
+  waiting: async () => (python.stage() === "ready" ? undefined : [`Python is loading: ${Math.round(100 * done)}%.`, "Your click will take effect after that."]),
   savedPage: async () => (await file("saved-lab.html")).text(),
   recorded: ["This is a recording.", OTHERS],
 });

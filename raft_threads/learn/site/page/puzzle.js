@@ -4,8 +4,8 @@ import { html, redraw } from "./drawing.js";
 import { Stage } from "./stage.js";
 import { sentence } from "./state.js";
 
-const KINDS = { cut: "Cut", timeout: "Time out" };
-const AGAIN = ["again", "Begin again"];
+const KINDS = { cut: "Disconnect", timeout: "Time out" };
+const AGAIN = ["again", "Start again"];
 const nameOf = ([kind, one]) => (kind === "cut" ? one.join("–") : one);
 
 export class Puzzle extends Stage {

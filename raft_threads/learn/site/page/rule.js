@@ -70,7 +70,7 @@ export class RuleCard {
       editor.mark();
       const recorded = await recording(isLeftOut ? `${card.id} left out` : card.id);
       const loss = lossIn(recorded);
-      if (await this.isPlayed(recorded, turn)) this.tell(...(loss ? this.words(loss, isStruck) : ["fine", "Nothing is lost.", recorded.moments.at(-1).why]));
+      if (await this.isPlayed(recorded, turn)) this.tell(...(loss ? this.words(loss, isStruck) : ["fine", "No property is violated.", recorded.moments.at(-1).why]));
       return;
     }
     const [answer, turn] = await this.ask("try", "Your cluster runs…");
@@ -78,7 +78,7 @@ export class RuleCard {
     const loss = lossIn(answer);
     if (loss) this.tell(...this.words(loss));
     else if (answer.trouble) this.tell("wrong", `No property of Figure 3 is violated here. But ${answer.trouble}.`, "A cluster that does nothing is safe, and useless.");
-    else this.tell("fine", "Nothing is lost, and the cluster works.", "An election, a write, a crash, and another election went well. The project’s tests know more cases: “Test it”.");
+    else this.tell("fine", "No property is violated, and the cluster works.", "An election, a write, a crash, and another election went well. The project’s tests cover more cases: “Test it”.");
   }
 
   // Ask Python about the reader's text. Return its answer if it has one, and nothing else was asked since.
@@ -97,7 +97,7 @@ export class RuleCard {
     if (!answer.wrong) return [answer, turn];
     const { wrong, line } = answer;
     editor.mark(line);
-    this.tell("wrong", line ? `Line ${line}: ${wrong}` : `${wrong[0].toUpperCase()}${wrong.slice(1)}`, "The other clusters of this page go on.");
+    this.tell("wrong", line ? `Line ${line}: ${wrong}` : `${wrong[0].toUpperCase()}${wrong.slice(1)}`, "The other clusters on this page keep running.");
     return [];
   }
 

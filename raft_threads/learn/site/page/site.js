@@ -96,7 +96,7 @@ const LOADING = "Python is loading: 7 MB, once.";
 const TEXTS = {
   asleep: "",
   loading: LOADING,
-  ready: "It is live. Click a server to crash it, and again to start it.",
+  ready: "It is live. Click a server to crash it, and again to restart it.",
   absent: `You see a recording. ${python.BROWSERS}, can run the cluster itself.`,
 };
 python.onStage((stage, share) => {

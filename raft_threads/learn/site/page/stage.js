@@ -2,7 +2,7 @@
 
 import { html, redraw, svg } from "./drawing.js";
 import { headline } from "./headline.js";
-import { logs } from "./logs.js";
+import { columnsToFill, logs } from "./logs.js";
 import { Player } from "./player.js";
 import { recording as load } from "./recordings.js";
 import { Ring } from "./ring.js";
@@ -40,8 +40,8 @@ class Clock extends Player {
 export const ACTS = {
   write: ["Write a value", (stage) => stage.withLeader((leader) => stage.do("put", "xyz"[stage.writes % 3], String(stage.writes + 1), leader))],
   "crash-leader": ["Crash the leader", (stage) => stage.withLeader((leader) => stage.do("crash", leader))],
-  "cut-leader": ["Cut off the leader", (stage) => stage.withLeader((leader) => stage.do("cut-off", leader))],
-  repair: ["Repair all", (stage) => stage.repair()],
+  "cut-leader": ["Disconnect the leader", (stage) => stage.withLeader((leader) => stage.do("cut-off", leader))],
+  repair: ["Repair everything", (stage) => stage.repair()],
 };
 
 export class Stage {
@@ -58,7 +58,7 @@ export class Stage {
     const buttons = acts.map((name) => html("button", { onclick: () => ACTS[name][1](this) }, ACTS[name][0]));
     const aim = ({ target }) => (target.href = LAB + this.link());
     this.toLab = html("a", { href: LAB, onpointerdown: aim, onclick: aim }, "Open in the lab");
-    this.bar = html("div", { class: "bar" }, this.play, step(-1, "one event back", "◀|"), step(1, "one event on", "|▶"), this.scenes, this.toLab, html("span", { class: "gap" }), buttons);
+    this.bar = html("div", { class: "bar" }, this.play, step(-1, "one event back", "◀|"), step(1, "one event forward", "|▶"), this.scenes, this.toLab, html("span", { class: "gap" }), buttons);
     this.show = html("div", { class: "show" }, html("div", {}, this.say, this.canvas, this.logs, this.bar));
     element.append(this.show);
     const hears = element.matches(".embed") ? document : this.show;
@@ -171,7 +171,7 @@ export class Stage {
     if (await this.isRecordedToo(act)) return undefined;
     if (this.python.stage() === "absent") return this.report("recorded");
     if (this.python.stage() !== "ready") {
-      this.notice = ["Python is starting.", "Your click comes next."];
+      this.notice = ["Python is starting.", "Your click will take effect in a moment."];
       this.python.start();
       // Until then, the recording goes on.
       await new Promise((done) => this.python.onStage((stage) => stage !== "loading" && done()));
@@ -212,7 +212,7 @@ export class Stage {
     if (what === "gone" && this.python.stage() === "absent") return this.begin(...this.beginning);
     const texts = {
       error: ["That is not possible.", detail],
-      gone: this.python.failure() ?? ["The cluster has stopped.", "Click “Play” to go on."],
+      gone: this.python.failure() ?? ["The cluster has stopped.", "Click “Play” to continue."],
       recorded: ["This is a recording.", `${this.python.BROWSERS}, can run the cluster itself.`],
     };
     if (texts[what]) this.notice = texts[what];
@@ -244,7 +244,9 @@ export class Stage {
     redraw(say, what + why, () => [html("strong", {}, what), html("span", {}, why)]);
     say.classList.toggle("bad", isAtLoss);
     const few = Math.max(4, Math.min(9, Math.floor((this.logs.clientWidth - BESIDE) / ENTRY)));
-    redraw(this.logs, `${clock.story.count} ${few}`, () => logs(state, new Set(), few));
+    const { isAboutLogs } = clock.story;
+    this.logs.classList.toggle("large", isAboutLogs);
+    redraw(this.logs, `${clock.story.count} ${few}`, () => logs(state, new Set(), ...(isAboutLogs ? columnsToFill(this.logs, clock.story, [few, 3 * few]) : [few])));
     redraw(this.play, clock.playing, () => (clock.playing ? "Pause" : "Play"));
     for (const button of this.scenes.children) button.setAttribute("aria-pressed", scene?.scene === Number(button.dataset.scene));
     // While it plays, a screen reader would never come to an end.
