@@ -31,6 +31,17 @@ def snapshot_is_due(state: State, threshold: Optional[int]) -> bool:
     )
 
 
+def has_too_many_entries(state: State, limit: Optional[int], snapshot_bytes: int) -> bool:
+    """Return whether a snapshot is due because the log has `limit` entries, however small they are.
+
+    This is not in the paper. Python's garbage collector stops all threads while it examines every entry, and for a
+    long log that takes longer than an election timeout. But writing a large state again and again to discard a small
+    log would cost more, so the log must also have a quarter of the last snapshot's size (compare Diss. §5.1.2).
+    """
+    entries = state.log.last_index - state.log.start.last_included_index
+    return limit is not None and entries >= limit and snapshot_is_due(state, snapshot_bytes // 4)
+
+
 def has_something_to_compact(state: State) -> bool:
     """Return whether we have applied entries since the last snapshot, and know the configuration for a new one.
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import re
+from dataclasses import replace
 from typing import Any, Optional
 
 from raft_threads.cli.cluster_options import add_cluster_arguments
@@ -58,7 +59,8 @@ def add_serve(commands: Any) -> None:
         type=parse_threshold,
         default=Options().snapshot_threshold,
         metavar="BYTES",
-        help="compact the log when it reaches this size, e.g. 512K (default: 64M); off: only on request",
+        help="compact the log when it reaches this size, e.g. 512K (default: 64M), or at 50,000 entries unless you "
+        "allow more than 64M; off: only on request",
     )
     parser.add_argument(
         "--pre-vote",
@@ -110,6 +112,8 @@ def complete_serve_arguments(parser: argparse.ArgumentParser, arguments: argpars
         except ValueError as error:
             parser.error(f"--listen: {error}")
     arguments.options = Options(arguments.snapshot_threshold, arguments.pre_vote, arguments.check_quorum)
+    if (arguments.snapshot_threshold or 0) > (SERVER_OPTIONS.snapshot_threshold or 0):  # the operator wants a long log
+        arguments.options = replace(arguments.options, snapshot_entries=None)
     shortest, longest = arguments.election_timeout
     interval = shortest / _HEARTBEATS if arguments.heartbeat_interval is None else arguments.heartbeat_interval
     try:

@@ -11,6 +11,7 @@ from raft_threads.configuration import Configuration
 from raft_threads.server.member_changes import CHANGE_UNDER_WAY, format_members, new_members
 from raft_threads.server.network.addresses import Address
 from raft_threads.server.network.client_messages import (
+    MACHINE_FAILED,
     Change,
     ChangeMembers,
     Command,
@@ -21,7 +22,11 @@ from raft_threads.server.network.client_messages import (
     NoResult,
     NotExecuted,
     NotLeader,
+    OutcomeUnknown,
+    Progress,
+    ProgressRequest,
     Query,
+    QueryFailed,
     Refusal,
     Register,
     Registered,
@@ -31,7 +36,7 @@ from raft_threads.server.network.client_messages import (
 )
 from raft_threads.server.network.peer_addresses import PeerAddresses
 from raft_threads.server.network.transport import RequestRefused
-from raft_threads.server.network.wire import Message
+from raft_threads.server.network.wire import MAX_RESULT_BYTES, Message, result_fits
 from raft_threads.server.node import Node
 
 
@@ -53,7 +58,8 @@ class ClientService:
             StatusRequest: lambda request: node.status(),
             Command: self._execute,
             Register: lambda request: Registered(node.register_client(request.timeout)),
-            Query: lambda request: CommandResult(node.read(request.query, request.timeout)),
+            Query: self._read,
+            ProgressRequest: lambda request: Progress(node.can_complete_requests()),
             MembersRequest: self._tell_members,
             ChangeMembers: self._change_members,
             TransferLeadership: self._transfer,
@@ -69,6 +75,8 @@ class ClientService:
             return answer(request)
         except NotLeader as error:
             return Refusal(error.outcome, str(error), error.leader_id, self._address_of(error.leader_id))
+        except QueryFailed as error:  # clients retry after a Refusal, but not after an error
+            raise RequestRefused(str(error)) from error
         except NoResult as error:
             return Refusal(error.outcome, str(error))
         except ValueError as error:
@@ -84,14 +92,23 @@ class ClientService:
     def _execute(self, request: Command) -> Message:
         """Execute a client's command; in a session, only once (§8)."""
         if (request.client_id, request.sequence, request.first_unanswered) == (None, None, None):
-            return CommandResult(self._node.propose(request.command, request.timeout))
-        if request.client_id is None or request.sequence is None or request.first_unanswered is None:
+            result = self._node.propose(request.command, request.timeout)
+        elif request.client_id is None or request.sequence is None or request.first_unanswered is None:
             raise RequestRefused("a command in a session has a client_id, a sequence and a first_unanswered")
-        return CommandResult(
-            self._node.propose_in_session(
+        else:
+            result = self._node.propose_in_session(
                 request.client_id, request.sequence, request.first_unanswered, request.command, request.timeout
             )
-        )
+        if not result_fits(result):
+            raise OutcomeUnknown(f"{_too_large('apply', result)}; the command was executed")
+        return CommandResult(result)
+
+    def _read(self, request: Query) -> Message:
+        """Answer a client's query (§8)."""
+        answer = self._node.read(request.query, request.timeout)
+        if not result_fits(answer):
+            raise QueryFailed(_too_large("query", answer))
+        return CommandResult(answer)
 
     def _tell_members(self, request: MembersRequest) -> Message:
         """Return the cluster's members. Only the leader answers: other servers may have an old configuration (§6)."""
@@ -126,3 +143,8 @@ class ClientService:
         return Done(
             f"a snapshot has replaced the entries up to {index}" if index else "there is nothing to compact yet"
         )
+
+
+def _too_large(method: str, result: bytes) -> str:
+    limit = f"an answer has at most {MAX_RESULT_BYTES}, where a line end or % counts as three"
+    return f"{MACHINE_FAILED}{method} returned {len(result)} bytes, but {limit}"

@@ -19,7 +19,10 @@ class Options:
     pre-votes before an election (Diss. §9.6). `check_quorum`: as leader, step down if no majority answers within an
     election timeout (Diss. §6.2). Raises ValueError for a threshold below 1.
 
-    The last two limit the size of one AppendEntries (§5.3) and of one InstallSnapshot (§7).
+    The next two limit the size of one AppendEntries (§5.3) and of one InstallSnapshot (§7). `snapshot_entries`: also
+    compact the log at this many entries, unless `snapshot_threshold` is None.
+
+    To change one option of a RaftServer and keep its other defaults, use `dataclasses.replace(SERVER_OPTIONS, ...)`.
     """
 
     snapshot_threshold: Optional[int] = 64 * MEBIBYTE
@@ -27,10 +30,13 @@ class Options:
     check_quorum: bool = False
     max_entries_per_message: int = 4096
     max_chunk_bytes: int = MEBIBYTE // 4
+    snapshot_entries: Optional[int] = 50_000
 
     def __post_init__(self) -> None:
         if self.snapshot_threshold is not None and self.snapshot_threshold < 1:
             raise ValueError(f"the snapshot threshold must be at least 1 byte, not {self.snapshot_threshold}")
+        if self.snapshot_entries is not None and self.snapshot_entries < 1:
+            raise ValueError(f"a snapshot must replace at least 1 entry, not {self.snapshot_entries}")
 
 
 # What `serve` and RaftServer use unless they are told otherwise. A server ignores candidates while it hears from a

@@ -98,6 +98,7 @@ class WaitingCallers:
     def __init__(self) -> None:
         self.proposals = Proposals()  # §5.3
         self.reads: deque[WaitingRead] = deque()  # the oldest first (§8)
+        self.being_answered: list[WaitingRead] = []  # the reads that the state machine has now
         self.change: Optional[WakeUp] = None  # of the members (§6)
         self.transfer: Optional[WakeUp] = None  # of the leadership (Diss. §3.10)
         self.next_leader: list[WakeUp] = []
@@ -106,7 +107,7 @@ class WaitingCallers:
     def fail(self, failure: Exception) -> None:
         """Wake all of them."""
         operators = [self.change, self.transfer, *self.next_leader, *self.snapshot]
-        for waiting in [*self.proposals.take_range(), *self.reads, *filter(None, operators)]:
+        for waiting in [*self.proposals.take_range(), *self.reads, *self.being_answered, *filter(None, operators)]:
             waiting.fail(failure)
 
 

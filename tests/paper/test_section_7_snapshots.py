@@ -224,6 +224,18 @@ def test_a_snapshot_is_not_due_while_it_would_leave_most_of_the_log(last_applied
     assert due == is_due
 
 
+@pytest.mark.parametrize(
+    "limit, snapshot_per_log_byte, is_due", [(3, 0, True), (4, 0, False), (None, 0, False), (3, 4, True), (3, 5, False)]
+)
+def test_many_entries_call_for_a_snapshot_unless_that_is_much_larger_than_the_log(limit, snapshot_per_log_byte, is_due):
+    """Ours, not the paper's: the garbage collector's pauses grow with the number of entries, not with their size."""
+    n1 = server(1, 1, 1, commit_index=3, last_applied=3)
+
+    due = compaction.has_too_many_entries(n1, limit, snapshot_per_log_byte * n1.log.size_bytes)
+
+    assert due == is_due
+
+
 def test_no_snapshot_is_due_right_after_another_one():
     """S7.6: The server counts only entries that it has applied since."""
     n1 = server(1, after=(3, 1))

@@ -48,6 +48,8 @@ MESSAGES: list[Message] = [
     client_messages.CommandResult(b"100%"),
     client_messages.Refusal(client_messages.Outcome.NOT_LEADER, "ask n2", "n2", "[::1]:3301"),
     *[client_messages.Refusal(outcome, "for a reason") for outcome in client_messages.Outcome],
+    client_messages.ProgressRequest(),
+    client_messages.Progress(True),
     client_messages.StatusRequest(),
     client_messages.ServerStatus("n1", "leader", 3, "n1", 5, 4, 6),
     client_messages.ServerStatus("n1", "candidate", 3, None, 0, 0, 0),

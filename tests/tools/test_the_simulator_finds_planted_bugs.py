@@ -177,7 +177,8 @@ def test_a_planted_bug_is_found_and_named(mistake: Any, signs: set[str], seeds: 
     with pytest.MonkeyPatch.context() as patch, RULES[mistake].left_out() if mistake in RULES else nullcontext():
         if callable(mistake):
             mistake(patch)
-        first = 32 if mistake == "S8.5" else 2  # a seed that finds it, so the test is short
+        # A seed that finds it soon, so the test is short.
+        first = {"S8.5": 32, the_end_of_a_write_wakes_no_thread: 3}.get(mistake, 2)
         results = (run(Plan(seed, 3, seconds, profile)) for seed in range(first, first + seeds))
         result = next(result for result in results if result.failure is not None)
     assert result.failure in signs, result.report

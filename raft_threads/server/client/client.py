@@ -6,18 +6,20 @@ execute it only once. Only if no server answers in time is the outcome unknown. 
 
 from __future__ import annotations
 
+import os
 from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any, Callable, Optional
 
 from raft_threads import state_machine
-from raft_threads.entry_format import check_size
 from raft_threads.server.client.leader_requests import CONNECT_TIMEOUT, GRACE, Deadline, LeaderRequests, Repeating
 from raft_threads.server.client.one_cluster import OneCluster
 from raft_threads.server.client.server_reports import ServerReport, ask_all_servers, ask_server
 from raft_threads.server.client.session import ClientSession
 from raft_threads.server.network.addresses import Address, parse_cluster, refuse_unreachable
+from raft_threads.server.network.call_arguments import checked_bytes, checked_servers, checked_timeout
 from raft_threads.server.network.client_messages import (
+    LONGEST_REQUEST_TIMEOUT,
     Change,
     ChangeMembers,
     Command,
@@ -41,6 +43,7 @@ from raft_threads.server.network.client_messages import (
 )
 from raft_threads.server.network.connection import CannotConnect, Connection, ConnectionLost, connect
 from raft_threads.server.network.keys import ClusterKey
+from raft_threads.server.system.forks import keep_from_children
 from raft_threads.server.system.runtime import Runtime
 
 __all__ = ["Client", "NoResult", "OutcomeUnknown", "NotExecuted", "RefusedByStore"]
@@ -55,6 +58,8 @@ class Client:
 
     Each operation takes about `timeout` seconds at most, and may raise NotExecuted or OutcomeUnknown. Keys and values
     are text. It raises ValueError for text that is not valid Unicode, or longer than 2 MiB.
+
+    In a forked child, the client opens a session and connections of its own.
     """
 
     def __init__(
@@ -73,12 +78,38 @@ class Client:
         Without `sessions`, it does not send a command again whose outcome is unknown: the servers might execute it
         twice (§8).
         """
-        self._cluster = dict(cluster)
+        self._cluster = checked_servers("cluster", cluster)
+        if not self._cluster:
+            raise ValueError("cluster must have at least one server")
         self._connect = partial(connect, Hello(cluster_name, first_servers=()), key)
-        self._timeout = timeout
+        self._timeout = checked_timeout(timeout)
         self._runtime = runtime
-        self._leader = LeaderRequests(self._cluster, OneCluster(self._cluster, self._connect, runtime).connect, runtime)
-        self._session = ClientSession(runtime) if sessions else None
+        self._uses_sessions = sessions
+        self._one_cluster = OneCluster(self._cluster, self._connect, runtime)
+        self._begin_in_this_process()
+        keep_from_children(self)
+
+    def _begin_in_this_process(self) -> None:
+        """Begin without connections or a session.
+
+        Two processes in one session would give two commands the same number, and the servers would take the second
+        one for a repetition of the first (§8).
+        """
+        self._one_cluster = self._one_cluster.with_new_lock()
+        self._requests = LeaderRequests(self._cluster, self._one_cluster.connect, self._runtime)
+        self._session = ClientSession(self._runtime) if self._uses_sessions else None
+        self._process: Optional[int] = os.getpid()
+
+    def leave_to_parent(self) -> None:
+        """Note that this is a forked child, even if it should have the pid of an ancestor that has ended."""
+        self._process = None
+
+    @property
+    def _leader(self) -> LeaderRequests:
+        """This process's requests. Compare the pid, because programs that fork in C don't tell Python."""
+        if self._process != os.getpid():
+            self._begin_in_this_process()
+        return self._requests
 
     def __enter__(self) -> Client:
         return self
@@ -128,15 +159,15 @@ class Client:
 
         With a session, it is executed once, even if the client sends it several times (§8).
         """
-        check_size(command)
-        deadline = self._deadline()
+        command = checked_bytes("command", command)
+        deadline, leader = self._deadline(), self._leader  # before we look at the session, which may be the parent's
         if self._session is not None:
             return self._execute_once(self._session, command, deadline).result
-        return self._leader.ask(CommandResult, lambda patience: Command(command, patience), deadline).result
+        return leader.ask(CommandResult, lambda patience: Command(command, patience), deadline).result
 
     def query(self, query: bytes) -> bytes:
-        """Return the leader's answer to `query`, without writing to the log (§8)."""
-        check_size(query)
+        """Return the leader's answer to `query`, without writing to the log (§8). May raise QueryFailed."""
+        query = checked_bytes("query", query)
         deadline = self._deadline()
         return self._leader.ask(
             CommandResult, lambda patience: Query(query, patience), deadline, Repeating.HARMLESS
@@ -220,9 +251,9 @@ class Client:
         """
         if server not in self._cluster:
             raise ValueError(f"server {server} is not among {', '.join(self._cluster)}")
-        request = TakeSnapshot(self._timeout)
+        request = TakeSnapshot(min(self._timeout, LONGEST_REQUEST_TIMEOUT))
         try:
-            answer = ask_server(self._cluster[server], self._connect, request, self._timeout + GRACE, self._runtime)
+            answer = ask_server(self._cluster[server], self._connect, request, request.timeout + GRACE, self._runtime)
         except CannotConnect as error:
             raise NotExecuted(str(error)) from error
         except ConnectionLost as error:

@@ -7,26 +7,43 @@ depends on what a second execution would do (`Repeating`).
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import closing
 from enum import Enum
+from functools import partial
 from typing import Callable, Optional, TypeVar
 
 from raft_threads.server.client.leader_connections import LeaderConnections
 from raft_threads.server.network.addresses import Address, parse_address
 from raft_threads.server.network.client_messages import (
+    LONGEST_REQUEST_TIMEOUT,
+    MACHINE_FAILED,
     ErrorReply,
     NoResult,
     NotExecuted,
     Outcome,
     OutcomeUnknown,
+    Progress,
+    ProgressRequest,
+    QueryFailed,
     Refusal,
     SessionExpired,
 )
-from raft_threads.server.network.connection import CannotConnect, Connect, Connection, ConnectionLost, OtherCluster
+from raft_threads.server.network.connection import (
+    CannotConnect,
+    Connect,
+    Connection,
+    ConnectionLost,
+    OtherCluster,
+    Patience,
+)
+from raft_threads.server.network.transport import REFUSED_US
 from raft_threads.server.network.wire import Message
 from raft_threads.server.system.runtime import Runtime
 
+# After how many seconds to try another server: if one does not accept the connection; and if it neither answers nor
+# says that it is still working, and the client may send the request again. A slow network could always miss these
+# limits, so they double each time that two attempts of a call have timed out.
 CONNECT_TIMEOUT = 1.0
-# How many seconds to wait for one server's answer, if the client may send the request again.
 ATTEMPT_TIMEOUT = 1.0
 # How much longer the client waits than the server, so that the server can still report its timeout.
 GRACE = 0.25
@@ -68,6 +85,8 @@ class LeaderRequests:
         """Look for the leader in `cluster`. `connect` opens a connection to one of its servers."""
         self._cluster = cluster
         self._connections = LeaderConnections(cluster.values(), connect, runtime)
+        self._connect = connect
+        self._runtime = runtime
         self._time = runtime.time
         self._random = runtime.random
 
@@ -87,21 +106,23 @@ class LeaderRequests:
         doubt: Optional[str] = None
         hint: Optional[Address] = None
         problem = ""
-        failures = 0
+        failures = timeouts = 0
         while True:
+            left, stretch = deadline.remaining(), 2.0 ** min(timeouts // 2, 10)
             try:
-                return self._attempt(kind, make, hint, deadline, repeating)
+                return self._attempt(kind, make, hint, deadline, repeating, stretch)
             except _NoAnswer as answer:
                 hint = answer.hint
-                if not problem or answer.outcome is not Outcome.NOT_LEADER or deadline.remaining() > 0:
-                    problem = str(answer)  # otherwise our own timeout would hide the real problem
+                timeouts += left - deadline.remaining() >= stretch * min(CONNECT_TIMEOUT, ATTEMPT_TIMEOUT)
+                if _says_more(answer, problem, deadline):
+                    problem = str(answer)
                 if answer.outcome is Outcome.SESSION_EXPIRED:
                     raise (SessionExpired(problem) if doubt is None else no_result(problem, doubt)) from answer
                 if answer.outcome is Outcome.UNKNOWN:
-                    if repeating is Repeating.WRONG:
+                    if repeating is Repeating.WRONG or (repeating is Repeating.SAFE and answer.final):
                         raise OutcomeUnknown(problem) from answer
                     doubt = problem if repeating is Repeating.SAFE else None
-                elif answer.final or (final and answer.outcome is Outcome.FAILED):
+                if answer.final or (final and answer.outcome is Outcome.FAILED):
                     raise no_result(problem, doubt) from answer
             failures += 1
             self.back_off(failures, deadline, problem, doubt)
@@ -124,18 +145,26 @@ class LeaderRequests:
         self._connections.close()
 
     def _attempt(
-        self, kind: type[M], make: MakeRequest, hint: Optional[Address], deadline: Deadline, repeating: Repeating
+        self,
+        kind: type[M],
+        make: MakeRequest,
+        hint: Optional[Address],
+        deadline: Deadline,
+        repeating: Repeating,
+        stretch: float,
     ) -> M:
-        """Ask one server. Raises _NoAnswer."""
+        """Ask one server. `stretch` multiplies the times after which we try another one. Raises _NoAnswer."""
         try:
-            address, connection = self._connections.take(hint, max(0.01, min(CONNECT_TIMEOUT, deadline.remaining())))
+            address, connection = self._connections.take(
+                hint, max(0.01, min(stretch * CONNECT_TIMEOUT, deadline.remaining()))
+            )
         except CannotConnect as error:
             raise _NoAnswer(Outcome.NOT_LEADER, str(error), final=isinstance(error, OtherCluster)) from error
-        patience = max(0.01, deadline.remaining())
-        if repeating is not Repeating.WRONG:
-            patience = min(patience, ATTEMPT_TIMEOUT)
+        patience = max(0.01, min(deadline.remaining(), LONGEST_REQUEST_TIMEOUT))
+        silence = patience if repeating is Repeating.WRONG else min(patience, stretch * ATTEMPT_TIMEOUT)
+        connection.patience = Patience(patience + GRACE, partial(self._is_working, address))
         try:
-            answer = connection.exchange(make(patience), patience + GRACE)
+            answer = connection.exchange(make(patience), silence + GRACE)
         except ConnectionLost as error:
             self._connections.did_not_lead(address, connection)
             raise _NoAnswer(Outcome.UNKNOWN, f"the server stopped answering: {error}") from error
@@ -144,17 +173,31 @@ class LeaderRequests:
             return answer
         raise self._refused(answer, address, connection)
 
+    def _is_working(self, address: Address, timeout: float) -> bool:
+        """Ask whether a server is still working on a request. Otherwise a slow query would look like a dead server."""
+        deadline = Deadline(timeout, self._runtime)
+        try:
+            with closing(self._connect(address, timeout)) as connection:
+                answer = connection.exchange(ProgressRequest(), max(0.01, deadline.remaining()))
+        except (CannotConnect, ConnectionLost):
+            return False
+        return isinstance(answer, Progress) and answer.working
+
     def _refused(self, answer: Message, address: Address, connection: Connection) -> _NoAnswer:
         """Return the meaning of an answer of another kind. Note whether that server leads (§8)."""
         if isinstance(answer, Refusal) and answer.outcome is Outcome.SESSION_EXPIRED:
             self._connections.answered(address, connection)
             return _NoAnswer(answer.outcome, answer.message)
+        if isinstance(answer, ErrorReply) and answer.message.startswith(MACHINE_FAILED):
+            connection.close()  # the server closes it, but still leads
+            raise QueryFailed(answer.message)
         # A leader that failed, or does not know the outcome, may have lost its majority to a newer leader.
         self._connections.did_not_lead(address, connection)
         if isinstance(answer, ErrorReply):
             return _NoAnswer(Outcome.FAILED, answer.message, final=True)
         if isinstance(answer, Refusal):
-            return _NoAnswer(answer.outcome, answer.message, self._hint_in(answer))
+            final = answer.outcome is Outcome.UNKNOWN and answer.message.startswith(MACHINE_FAILED)
+            return _NoAnswer(answer.outcome, answer.message, self._hint_in(answer), final)
         return _NoAnswer(Outcome.UNKNOWN, "the server sent an unexpected answer")
 
     def _hint_in(self, refusal: Refusal) -> Optional[Address]:
@@ -169,6 +212,16 @@ class LeaderRequests:
         except ValueError:
             pass  # ignore an invalid hint
         return self._cluster.get(refusal.leader_id or "", told)
+
+
+def _says_more(answer: _NoAnswer, problem: str, deadline: Deadline) -> bool:
+    """Return whether to report `answer` instead of an earlier `problem`.
+
+    That a server does not lead must not hide why another one has stopped or rejects us. Nor must our own timeout.
+    """
+    if not problem or answer.final or answer.outcome is not Outcome.NOT_LEADER:
+        return True
+    return deadline.remaining() > 0 and not (problem.startswith(MACHINE_FAILED) or REFUSED_US in problem)
 
 
 def no_result(text: str, doubt: Optional[str]) -> NoResult:

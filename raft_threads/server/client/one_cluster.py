@@ -29,6 +29,12 @@ class OneCluster:
         self._lock = runtime.threading.Lock()
         self._first: Optional[ServerReport] = None
 
+    def with_new_lock(self) -> OneCluster:
+        """Return a copy for a forked child, where the lock may be held by a thread that does not exist."""
+        copy = OneCluster(self._servers, self._connect, self._runtime)
+        copy._first = self._first
+        return copy
+
     def connect(self, address: Address, timeout: float) -> Connection:
         """Connect to the server at `address`. Raises CannotConnect, or OtherCluster, which is one."""
         deadline = Deadline(timeout, self._runtime)

@@ -5,6 +5,12 @@ from __future__ import annotations
 from enum import Enum
 from typing import NamedTuple, Optional, Union
 
+# The message of a Refusal or an ErrorReply begins like this if the mistake is in the state machine. All servers run the
+# same one, so no retry helps. It is not a field, because clients of earlier releases reject unknown fields.
+MACHINE_FAILED = "the state machine failed: "
+# The longest `timeout` in a request, in seconds.
+LONGEST_REQUEST_TIMEOUT = 3600.0
+
 
 class Hello(NamedTuple):
     """The first message on a connection.
@@ -76,6 +82,16 @@ class CommandResult(NamedTuple):
     result: bytes
 
 
+class ProgressRequest(NamedTuple):
+    """Asks, on a second connection, whether it is worth waiting for an answer that takes long."""
+
+
+class Progress(NamedTuple):
+    """Whether this server has had a client's request for a while, and can expect to complete it."""
+
+    working: bool
+
+
 class Outcome(str, Enum):
     """What happened to a command without a result: see the exceptions below."""
 
@@ -96,9 +112,9 @@ class NotLeader(NoResult):
 
     outcome = Outcome.NOT_LEADER
 
-    def __init__(self, leader_id: Optional[str]) -> None:
+    def __init__(self, leader_id: Optional[str], why: str = "") -> None:
         leader = "and doesn't know who is" if leader_id is None else f"{leader_id} is"
-        super().__init__(f"this server is not the leader, {leader}")
+        super().__init__(why or f"this server is not the leader, {leader}")
         self.leader_id = leader_id
 
 
@@ -106,6 +122,10 @@ class NotExecuted(NoResult):
     """The command was not executed, and never will be. The client can send it again."""
 
     outcome = Outcome.FAILED
+
+
+class QueryFailed(NotExecuted):
+    """The state machine's `query` raised an exception, or returned no bytes. Sending it again won't help."""
 
 
 class OutcomeUnknown(NoResult):
@@ -211,8 +231,26 @@ class ErrorReply(NamedTuple):
 
 # What clients may send, and all messages that are not RPCs between servers.
 ClientRequest = Union[
-    ChangeMembers, Command, MembersRequest, Query, Register, StatusRequest, TakeSnapshot, TransferLeadership
+    ChangeMembers,
+    Command,
+    MembersRequest,
+    ProgressRequest,
+    Query,
+    Register,
+    StatusRequest,
+    TakeSnapshot,
+    TransferLeadership,
 ]
 ClientMessage = Union[
-    ClientRequest, CommandResult, Done, ErrorReply, Hello, MembersReply, Refusal, Registered, ServerStatus, Welcome
+    ClientRequest,
+    CommandResult,
+    Done,
+    ErrorReply,
+    Hello,
+    MembersReply,
+    Progress,
+    Refusal,
+    Registered,
+    ServerStatus,
+    Welcome,
 ]

@@ -14,10 +14,23 @@ from concurrent.futures import Future
 from concurrent.futures import TimeoutError as TimedOut
 
 from raft_threads.server.network.addresses import Address
+from raft_threads.server.system.forks import keep_from_children
 
-_guard = threading.Lock()  # guards the one below
-# The names that threads are looking up at the moment.
-_under_way: dict[Address, Future[list[Address]]] = {}
+
+class LookUps:
+    """The names that threads are looking up at the moment."""
+
+    def __init__(self) -> None:
+        self.guard = threading.Lock()  # guards the one below
+        self.answers: dict[Address, Future[list[Address]]] = {}
+
+    def leave_to_parent(self) -> None:
+        """Forget them in a forked child: it does not have these threads, so it would never get their answers."""
+        self.guard, self.answers = threading.Lock(), {}
+
+
+_look_ups = LookUps()
+keep_from_children(_look_ups)
 
 
 def dial(address: Address, timeout: float) -> socket.socket:
@@ -53,8 +66,8 @@ def resolve(address: Address, timeout: float) -> list[Address]:
     """
     if re.fullmatch("[0-9.]+|.*:.*", address.host):
         return [address]
-    with _guard:
-        answer = _under_way.get(address)
+    with _look_ups.guard:
+        answer = _look_ups.answers.get(address)
         if answer is None:
             answer = Future()
             thread = threading.Thread(
@@ -64,7 +77,7 @@ def resolve(address: Address, timeout: float) -> list[Address]:
                 thread.start()
             except RuntimeError as error:  # the system has no thread left
                 raise OSError(f"cannot look up {address.host}: {error}") from error
-            _under_way[address] = answer
+            _look_ups.answers[address] = answer
     try:
         return answer.result(timeout)
     except TimedOut as error:
@@ -76,10 +89,10 @@ def _look_up(address: Address, answer: Future[list[Address]]) -> None:
         try:
             places = socket.getaddrinfo(*address, type=socket.SOCK_STREAM)
         finally:
-            with _guard:
-                del _under_way[address]  # before a caller has the answer, and may ask again
+            with _look_ups.guard:
+                del _look_ups.answers[address]  # before a caller has the answer, and may ask again
         answer.set_result([Address(*place[:2]) for *_, place in places])
-    except (OSError, UnicodeError) as error:
+    except Exception as error:  # whatever it is, the callers must hear of it
         answer.set_exception(error)
 
 

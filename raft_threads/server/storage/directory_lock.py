@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Union
 
 from raft_threads.server.storage.interface import StorageError
-from raft_threads.server.system.platforms import OPENS_DIRECTORIES, lock
+from raft_threads.server.system.platforms import OPENS_DIRECTORIES, lock, unlock
 
 NAME = "lock"
 
@@ -44,7 +44,13 @@ class DirectoryLock:
                 f"cannot lock {path}: {error.strerror}; use a --data-dir on a disk that supports locks"
             ) from error
 
+    @property
+    def descriptors(self) -> list[int]:
+        """Those that hold the locks."""
+        return list(self._descriptors)
+
     def close(self) -> None:
-        """Release the directory."""
+        """Release the directory, even if a forked child still has copies of our descriptors."""
         while self._descriptors:
+            unlock(self._descriptors[-1])
             os.close(self._descriptors.pop())

@@ -33,6 +33,7 @@ class Directory:
         self.path = path
         self.sync_file = sync
         self._lock: Optional[DirectoryLock] = None
+        self._descriptors: set[int] = set()
 
     def __truediv__(self, name: str) -> str:
         """Return the path of the file `name`."""
@@ -87,6 +88,10 @@ class Directory:
         if self._lock is not None:
             self._lock.close()
 
+    def descriptors(self) -> list[int]:
+        """Return those of the locks, and of the files that are open for writing."""
+        return [*self._descriptors, *(self._lock.descriptors if self._lock is not None else ())]
+
     def has(self, name: str) -> bool:
         """Return whether there is a file `name`. Raises StorageError if it is a pipe, say: to read that might hang."""
         path = self.path / name
@@ -100,7 +105,9 @@ class Directory:
 
     def open(self, name: str, flags: int = 0) -> int:
         """Open the file `name` to write it; return its descriptor."""
-        return os.open(self / name, os.O_RDWR | BINARY | flags, 0o644)
+        descriptor = os.open(self / name, os.O_RDWR | BINARY | flags, 0o644)
+        self._descriptors.add(descriptor)
+        return descriptor
 
     def write_at(self, descriptor: int, data: Union[bytes, bytearray], offset: int) -> None:
         """Write all of `data` at `offset`, in several system calls if necessary."""
@@ -116,6 +123,7 @@ class Directory:
 
     def close(self, descriptor: int) -> None:
         """Close an open file."""
+        self._descriptors.discard(descriptor)
         os.close(descriptor)
 
     def append(self, name: str, data: bytes) -> None:

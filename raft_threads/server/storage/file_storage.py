@@ -12,6 +12,7 @@
 from __future__ import annotations
 
 import contextlib
+import os
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Callable, Optional, TypeVar, Union
@@ -37,6 +38,21 @@ FORMAT = 3
 FILES = ("server", "term_and_vote", "log", "snapshot")
 NEW_TERM_AND_VOTE = format_term_and_vote(0, None)
 _Result = TypeVar("_Result")
+AnyPath = Union[str, bytes, "os.PathLike[str]", "os.PathLike[bytes]"]
+
+
+def fixed_path(directory: AnyPath) -> Path:
+    """Return a path that still means `directory` after `os.chdir`. Raises TypeError, or StorageError.
+
+    A link that leads nowhere stays a link, and is rejected later: its disk may just not be mounted.
+    """
+    if not isinstance(directory, (str, bytes, os.PathLike)):
+        raise TypeError(f"data_dir must be a path, not {type(directory).__name__}")
+    path = Path(os.fsdecode(directory))
+    try:
+        return path.resolve() if os.path.exists(path) else path.absolute()
+    except OSError as error:  # the current directory was deleted
+        raise StorageError(f"cannot use data directory {path}: {reason(error)}") from error
 
 
 class FileStorage:
@@ -44,7 +60,7 @@ class FileStorage:
 
     def __init__(
         self,
-        directory: Union[Path, Directory],
+        directory: Union[AnyPath, Directory],
         cluster: str,
         server: str,
         sync: Callable[[int], None] = sync_file,
@@ -54,7 +70,7 @@ class FileStorage:
         `sync` waits until a file descriptor's data is on disk. Raises StorageError if another process uses the
         directory, if it belongs to another server, or if it can't be written.
         """
-        self._directory = Directory(directory, sync) if isinstance(directory, Path) else directory
+        self._directory = directory if isinstance(directory, Directory) else Directory(fixed_path(directory), sync)
         self._owner = Owner(FORMAT, cluster, server)
         self._failed: Optional[StorageError] = None
         self._current_term = 0
@@ -141,6 +157,10 @@ class FileStorage:
             return self._snapshots.open()
         except OSError as error:
             raise StorageError(f"cannot read the snapshot in {self._directory.path}: {reason(error)}") from error
+
+    def descriptors(self) -> list[int]:
+        """Return those that a forked child must not keep."""
+        return self._directory.descriptors()
 
     def close(self) -> None:
         """Close the files and release the directory."""

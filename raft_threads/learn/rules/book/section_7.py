@@ -25,7 +25,7 @@ from raft_threads.server.options import Options
 from raft_threads.server.snapshot_thread import SnapshotThread
 from raft_threads.server.storage.interface import StorageError
 from raft_threads.state import Role, State
-from raft_threads.state_machine import KeyValueStore
+from raft_threads.state_machine import KeyValueStore, LazyRecords
 
 if TYPE_CHECKING:
     from raft_threads.learn.rules.directed_cluster import DirectedCluster
@@ -223,5 +223,9 @@ def never_compact(state: State, threshold: int) -> bool:
 )
 def write_the_present_state(self: KeyValueStore) -> Iterator[bytes]:
     """A snapshot has the state at the time of writing, with later commands."""
-    for key in list(self.items):
-        yield json.dumps([key, self.items.get(key, "")], separators=(",", ":")).encode("ascii")
+    return LazyRecords(_present_records(self))
+
+
+def _present_records(store: KeyValueStore) -> Iterator[bytes]:
+    for key in list(store.items):
+        yield json.dumps([key, store.items.get(key, "")], separators=(",", ":")).encode("ascii")

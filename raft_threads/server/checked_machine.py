@@ -1,0 +1,133 @@
+"""Calls the user's state machine (§2), and turns each mistake in it into one line that names the method."""
+
+from __future__ import annotations
+
+import os
+import reprlib
+import traceback
+from collections.abc import Iterable, Iterator
+from types import CoroutineType, GeneratorType
+from typing import Any, Callable
+
+from raft_threads.entry_format import BadLine
+from raft_threads.server.network.client_messages import MACHINE_FAILED, QueryFailed
+from raft_threads.server.storage.interface import StorageError
+from raft_threads.state_machine import LazyRecords, StateMachine
+
+METHODS = ("apply", "query", "capture", "restore", "check")
+# An exception's text may quote a whole command, but our message must fit into the JSON line of an answer.
+LONGEST_TEXT = 1000
+
+
+class StateMachineError(Exception):
+    """A method of the state machine has failed, so its state is unknown, and the server stops."""
+
+    @property
+    def original(self) -> Exception:
+        """The exception that the method raised, or this one if it raised none."""
+        return self.__cause__ if isinstance(self.__cause__, Exception) else self
+
+
+class CheckedMachine:
+    """A StateMachine around the user's. A mistake raises StateMachineError, or QueryFailed if it is in `query`.
+
+    It catches BaseException, because `sys.exit` in a thread would otherwise end that thread without a word.
+    """
+
+    def __init__(self, machine: StateMachine) -> None:
+        """Raises TypeError if `machine` can't execute any command."""
+        if isinstance(machine, type):
+            raise TypeError(f"state_machine must be an object, not a class; pass {machine.__name__}()")
+        self._machine = machine
+        self._class = type(machine).__name__
+        # A subclass of StateMachine inherits methods that do nothing. That is fine for `check`, but for no other.
+        self._missing = [name for name in METHODS if not hasattr(machine, name)] + [
+            name for name in METHODS[:-1] if getattr(type(machine), name, None) is getattr(StateMachine, name)
+        ]
+        if "apply" in self._missing:
+            raise TypeError(f"state_machine must have the methods {', '.join(METHODS)}; {self._class} has no apply")
+
+    def warnings(self) -> list[str]:
+        """Return a line if a method for snapshots is missing. The server would otherwise find out only much later."""
+        missing = " or ".join(name for name in METHODS[2:] if name in self._missing)
+        return [f"{self._class} has no {missing}, so this server will stop when a snapshot needs it"] if missing else []
+
+    def apply(self, command: bytes) -> bytes:
+        """Execute `command`. The result is never None, which would mean an expired session."""
+        try:
+            result = self._machine.apply(command)
+        except BaseException as error:
+            raise StateMachineError(self._raised("apply", error)) from error
+        return result if type(result) is bytes else self._as_bytes("apply", "returned", result, StateMachineError)
+
+    def query(self, query: bytes) -> bytes:
+        """Answer `query`. It changes nothing, so the server can continue after a mistake."""
+        try:
+            answer = self._machine.query(query)
+        except BaseException as error:
+            raise QueryFailed(self._raised("query", error)) from error
+        return answer if type(answer) is bytes else self._as_bytes("query", "returned", answer, QueryFailed)
+
+    def capture(self) -> Iterator[bytes]:
+        """Return the state as it is now.
+
+        A generator, or an iterator over the live state, would show a later state by the time that the snapshot thread
+        reads it. So read all records now, unless the state machine says that they won't change.
+        """
+        try:
+            records = self._machine.capture()
+        except BaseException as error:
+            raise StateMachineError(self._raised("capture", error)) from error
+        if records is None or isinstance(records, (str, bytes, bytearray)):
+            raise StateMachineError(self._says("capture", f"returned {reprlib.repr(records)}; return a list of bytes"))
+        return self._checked(records) if isinstance(records, LazyRecords) else iter(list(self._checked(records)))
+
+    def _checked(self, records: Iterable[bytes]) -> Iterator[bytes]:
+        try:
+            for record in records:
+                yield self._as_bytes("capture", "made the record", record, StateMachineError)
+        except (StateMachineError, GeneratorExit):
+            raise
+        except BaseException as error:
+            raise StateMachineError(self._raised("capture", error)) from error
+
+    def restore(self, records: Iterable[bytes]) -> None:
+        """Replace the state. Raises ValueError for an invalid record."""
+        self._hand_over("restore", records)
+
+    def check(self, records: Iterable[bytes]) -> None:
+        """Raise ValueError for an invalid record."""
+        self._hand_over("check", records)
+
+    def _hand_over(self, method: str, records: Iterable[bytes]) -> None:
+        if method in self._missing:
+            raise StateMachineError(self._says(method, "is missing, and a snapshot needs it"))
+        try:
+            returned = getattr(self._machine, method)(records)
+        except (BadLine, StorageError):  # these come from our file, while the method reads it
+            raise
+        except ValueError as error:
+            raise ValueError(f"{error} (says {self._class}.{method})") from error
+        except BaseException as error:
+            raise StateMachineError(self._raised(method, error)) from error
+        if isinstance(returned, (GeneratorType, CoroutineType)):
+            returned.close()
+            raise StateMachineError(self._says(method, "uses `yield` or `async`, so its body never runs"))
+
+    def _as_bytes(self, method: str, verb: str, value: Any, failure: Callable[[str], Exception]) -> bytes:
+        """Return `value` as bytes that can't change. Sessions keep results, and snapshots are written later."""
+        if not isinstance(value, (bytes, bytearray, memoryview)):
+            advice = "is a `return` missing?" if value is None else "encode it"
+            raise failure(self._says(method, f"{verb} {reprlib.repr(value)} instead of bytes; {advice}"))
+        return bytes(value)
+
+    def _raised(self, method: str, error: BaseException) -> str:
+        """Return what `method` raised, and at which line of the method's own file."""
+        frames = [frame for frame in traceback.extract_tb(error.__traceback__) if frame.filename != __file__]
+        own = [frame for frame in frames if frame.filename == frames[0].filename]
+        where = f" ({os.path.basename(own[-1].filename)}, line {own[-1].lineno})" if own else ""
+        text = " ".join("".join(traceback.format_exception_only(type(error), error)).split())
+        return self._says(method, f"raised {text[:LONGEST_TEXT]}{where}")
+
+    def _says(self, method: str, what: str) -> str:
+        return f"{MACHINE_FAILED}{self._class}.{method} {what}"

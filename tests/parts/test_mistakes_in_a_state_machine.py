@@ -1,0 +1,260 @@
+"""docs/your-own.md: a mistake in the user's state machine gets one line that names it, and loses nothing (§2)."""
+
+import logging
+import sys
+import threading
+
+import pytest
+from doubles import Bench
+from own_programs import Counter, counter_with, failure_of, new_server, serving
+from raw_sockets import PATIENCE, RawClient, free_addresses, line
+
+from raft_threads import Client, NotExecuted, OutcomeUnknown, RaftServer, StateMachine
+from raft_threads.configuration import Configuration
+from raft_threads.log import SnapshotMetadata
+from raft_threads.messages import InstallSnapshot
+from raft_threads.server.network import rpc_server
+from raft_threads.server.network.transport import RequestRefused
+from raft_threads.server.network.wire import MAX_LINE_BYTES
+from raft_threads.server.storage.snapshot_format import snapshot_lines
+from raft_threads.state_machine import KeyValueStore, put_command
+from raft_threads.timing import Timing
+
+
+def raises(error):
+    def method(*arguments):
+        raise error
+
+    return method
+
+
+def complaints(caplog):
+    """Return the lines that a program without any logging set-up would print."""
+    records = [record for record in caplog.records if record.levelno >= logging.WARNING]
+    assert not any(record.exc_info for record in records), "there is no traceback"
+    return [record.getMessage() for record in records]
+
+
+@pytest.mark.parametrize(
+    "result, words",
+    [
+        (lambda: None, "returned None instead of bytes; is a `return` missing?"),
+        (lambda: "1", "returned '1' instead of bytes"),
+        (lambda: 1, "returned 1 instead of bytes"),
+        (raises(KeyError("x")), "raised KeyError: 'x' (test_mistakes_in_a_state_machine.py, line"),
+        (sys.exit, "raised SystemExit"),
+    ],
+    ids=["nothing", "a str", "an int", "KeyError", "sys.exit"],
+)
+def test_a_wrong_apply_runs_once_and_stops_the_server_with_one_line(tmp_path, caplog, result, words):
+    applied = []
+    machine = counter_with(apply=lambda self, command: applied.append(command) or result())
+    with serving(tmp_path, machine) as (server, client):
+        with pytest.raises(OutcomeUnknown) as raised:
+            client.execute(b"count")
+        assert f"Mine.apply {words}" in str(raised.value)
+        failure_of(server.node)
+        with Client(server.cluster, timeout=0.05) as later, pytest.raises(NotExecuted):
+            later.execute(b"count")
+    assert applied == [b"count"]
+    (complaint,) = complaints(caplog)
+    assert complaint.startswith("n1 must stop: ") and f"Mine.apply {words}" in complaint and "\n" not in complaint
+    with serving(tmp_path) as (server, client):
+        assert client.query(b"total") == b"1", "the mended state machine gets the command from the log"
+
+
+def test_a_result_that_the_state_machine_changes_later_stays_as_it_was(tmp_path):
+    shared = bytearray()
+    with serving(tmp_path, counter_with(apply=lambda self, command: shared.extend(command) or shared)) as (
+        server,
+        client,
+    ):
+        client.execute(b"a")
+        assert server.node.propose_many([b"b", b"c"], PATIENCE) == [b"ab", b"abc"]
+
+
+@pytest.mark.parametrize(
+    "answer, words",
+    [
+        (raises(KeyError("no such\nthing")), r"Mine.query raised KeyError: 'no such\nthing'"),
+        (raises(ValueError("x" * 100_000)), "Mine.query raised ValueError: xxx"),
+        (sys.exit, "Mine.query raised SystemExit"),
+        (lambda: None, "Mine.query returned None instead of bytes"),
+        (lambda: "1", "Mine.query returned '1' instead of bytes"),
+        (lambda: b"\n" * (MAX_LINE_BYTES // 2), "query returned 3145828 bytes, but an answer has at most"),
+    ],
+    ids=["KeyError", "a long text", "sys.exit", "nothing", "a str", "too much"],
+)
+def test_a_wrong_query_fails_only_its_own_call_and_is_not_sent_again(tmp_path, caplog, answer, words):
+    asked = []
+    machine = counter_with(query=lambda self, query: b"fine" if query == b"good" else asked.append(query) or answer())
+    with serving(tmp_path, machine) as (server, client):
+        with pytest.raises(NotExecuted) as raised:
+            client.query(b"bad")
+        assert words in str(raised.value) and type(raised.value).__name__ == "QueryFailed"
+        assert (asked, client.query(b"good"), client.execute(b"count")) == ([b"bad"], b"fine", b"1")
+    assert complaints(caplog) == []
+
+
+def test_a_result_that_is_too_large_to_send_is_reported_at_once_as_executed(tmp_path):
+    with serving(tmp_path, counter_with(apply=lambda self, command: bytes(int(command)))) as (server, client):
+        with pytest.raises(OutcomeUnknown, match=r"apply returned \d+ bytes, .* the command was executed$"):
+            client.execute(b"%d" % MAX_LINE_BYTES)
+        assert len(client.execute(b"%d" % (MAX_LINE_BYTES - 1))) == MAX_LINE_BYTES - 1
+
+
+def yielding(self):
+    yield str(self.total).encode()
+
+
+@pytest.mark.parametrize("capture", [yielding, lambda self: map(lambda it: b"%d" % it.total, [self])])
+def test_a_snapshot_holds_the_state_at_the_time_of_capture(tmp_path, capture):
+    """§7: If it held a later one, a restart would apply the entries in between a second time."""
+    with serving(tmp_path, counter_with(capture=capture)) as (server, client):
+        storage = server.node.monitor.storage
+        write = storage.write_snapshot
+
+        def write_after_another_command(metadata, records):
+            client.execute(b"count")
+            write(metadata, records)
+
+        storage.write_snapshot = write_after_another_command
+        client.execute(b"count")
+        server.node.take_snapshot(PATIENCE)
+    with serving(tmp_path) as (server, client):
+        assert client.query(b"total") == b"2"
+
+
+def test_the_records_of_the_key_value_store_are_made_in_the_snapshot_thread(tmp_path, monkeypatch):
+    """§7: So the server goes on applying commands in the meantime."""
+    threads = []
+    monkeypatch.setattr(
+        "raft_threads.state_machine._record", lambda item: threads.append(threading.current_thread().name) or b""
+    )
+    with serving(tmp_path, KeyValueStore()) as (server, client):
+        client.execute(put_command("x", "1"))
+        server.node.take_snapshot(PATIENCE)
+    assert threads == ["n1/snapshot"]
+
+
+@pytest.mark.parametrize(
+    "capture, words",
+    [
+        (lambda self: None, "returned None; return a list of bytes"),
+        (lambda self: b"1", "returned b'1'; return a list of bytes"),
+        (lambda self: ["1"], "made the record '1' instead of bytes"),
+        (lambda self: map(raises(OSError("mine")), [1]), "raised OSError: mine"),
+    ],
+)
+def test_a_wrong_capture_stops_the_server_and_the_log_keeps_everything(tmp_path, caplog, capture, words):
+    with serving(tmp_path, counter_with(capture=capture)) as (server, client):
+        client.execute(b"count")
+        with pytest.raises(OutcomeUnknown, match="Mine.capture"):
+            server.node.take_snapshot(PATIENCE)
+    (complaint,) = complaints(caplog)
+    assert f"Mine.capture {words}" in complaint
+    with serving(tmp_path) as (server, client):
+        assert client.query(b"total") == b"1"
+
+
+def restore_that_yields(self, records):
+    yield
+
+
+class Forgetful(StateMachine):
+    apply, query, capture = Counter.apply, Counter.query, Counter.capture
+
+
+@pytest.mark.parametrize(
+    "machine, words",
+    [
+        (counter_with(restore=lambda self, records: records[0]), "Mine.restore raised TypeError"),
+        (counter_with(restore=raises(ValueError("no"))), "no (says Mine.restore)"),
+        (counter_with(restore=restore_that_yields), "Mine.restore uses `yield`"),
+        (Forgetful(), "Forgetful.restore is missing"),
+    ],
+    ids=["TypeError", "ValueError", "yield", "inherited"],
+)
+def test_a_wrong_restore_stops_the_server_before_it_answers_from_an_empty_state(tmp_path, caplog, machine, words):
+    with serving(tmp_path) as (server, client):
+        client.execute(b"count")
+        server.node.take_snapshot(PATIENCE)
+    with serving(tmp_path, machine) as (server, _):
+        failure_of(server.node)
+    assert words in complaints(caplog)[-1]
+
+
+@pytest.mark.parametrize("error", [KeyError("x"), OSError("mine"), SystemExit(3)], ids=repr)
+def test_a_check_that_raises_anything_but_value_error_stops_the_follower(tmp_path, caplog, error):
+    metadata = SnapshotMetadata(5, 1, Configuration.of(["n1", "n2"]))
+    data = b"".join(snapshot_lines(metadata, [b"state 1"]))
+    machine = counter_with(check=raises(error))
+    server = RaftServer("n1", free_addresses("n1", "n2"), tmp_path, machine, timing=Timing(3000, 3600))
+    server.start()
+    try:
+        with pytest.raises(RequestRefused):
+            server.node._handlers.handle("n2", InstallSnapshot(1, "n2", 5, 1, 0, data, True))
+        assert f"Mine.check raised {type(error).__name__}" in str(server.node.failure)
+    finally:
+        server.stop()
+    assert len(complaints(caplog)) == 1
+
+
+@pytest.mark.parametrize("machine, words", [(Counter, r"pass Counter\(\)"), (object(), "object has no apply")])
+def test_what_is_no_state_machine_is_rejected_at_once(tmp_path, machine, words):
+    with pytest.raises(TypeError, match=words):
+        new_server(tmp_path, machine)
+
+
+def test_a_state_machine_without_snapshots_runs_but_is_warned_about(tmp_path, caplog):
+    machine = type("Small", (), {"apply": lambda self, command: command})()
+    with serving(tmp_path, machine) as (server, client):
+        assert client.execute(b"1") == b"1"
+    assert complaints(caplog) == [
+        "n1: Small has no capture or restore or check, so this server will stop when a snapshot needs it"
+    ]
+
+
+# No thread ends unnoticed
+
+
+@pytest.mark.parametrize("error", [ZeroDivisionError("a bug"), SystemExit(3)], ids=repr)
+@pytest.mark.parametrize(
+    "owner, method",
+    [
+        (rpc_server.RpcServer, "service_actions"),
+        (rpc_server.RpcServer, "process_request"),
+        (rpc_server.ConnectionHandler, "_welcome"),
+    ],
+    ids=["the acceptor", "the acceptor at a connection", "a handler"],
+)
+def test_a_thread_of_the_port_that_fails_stops_the_server(tmp_path, monkeypatch, caplog, owner, method, error):
+    monkeypatch.setattr(owner, method, raises(error))
+    with serving(tmp_path) as (server, _), RawClient(server.cluster["n1"]) as client:
+        client.send(line({"type": "hello", "cluster": "raft"}))
+        assert repr(error) in repr(failure_of(server.node))
+    assert "n1 must stop" in caplog.text
+
+
+@pytest.mark.filterwarnings("ignore::pytest.PytestUnhandledThreadExceptionWarning")
+def test_a_worker_that_raises_no_ordinary_exception_stops_the_server():
+    with Bench() as bench:
+        bench.storage.save = raises(SystemExit(3))
+        bench.node.expire_election_timer()
+        assert "SystemExit" in str(failure_of(bench.node))
+
+
+def test_the_acceptor_looks_at_deadlines_while_no_connection_can_come_or_go(tmp_path):
+    """Another thread may run in the middle of any iteration: the garbage collector can call Python code."""
+    with serving(tmp_path) as (server, _):
+        port, looked = server.node.monitor.transport._rpc_server, threading.Event()
+        locked = []
+
+        class Watched(dict):
+            def items(self):
+                locked.append(port._guard.locked())
+                looked.set()
+                return super().items()
+
+        port.deadlines = Watched()
+        assert looked.wait(PATIENCE) and all(locked)

@@ -1,0 +1,122 @@
+"""docs/your-own.md: how a program makes, starts and stops servers and clients, and the slips that it may make."""
+
+import dataclasses
+import math
+import os
+import threading
+from pathlib import Path
+
+import pytest
+from own_programs import Counter, new_server, serving
+from raw_sockets import PATIENCE, free_addresses
+
+import raft_threads
+from raft_threads import Client, RaftServer
+from raft_threads.server.options import Options
+
+
+def test_with_starts_a_server_and_stops_it_even_after_an_exception(tmp_path):
+    """Otherwise its threads would keep the program from ending."""
+    before = set(threading.enumerate())
+    with pytest.raises(ZeroDivisionError), new_server(tmp_path) as server:
+        with Client(server.cluster, timeout=PATIENCE) as client:
+            client.execute(b"count")
+            raise ZeroDivisionError
+    assert set(threading.enumerate()) <= before
+    new_server(tmp_path, cluster=server.cluster).stop()
+
+
+def test_a_second_start_is_an_error_and_changes_nothing(tmp_path):
+    with serving(tmp_path) as (server, client):
+        for again in (server.start, server.node.start):
+            with pytest.raises(RuntimeError, match="server n1 is running already"):
+                again()
+        assert client.execute(b"count") == b"1" and server.node.failure is None
+
+
+@pytest.mark.parametrize("has_run", [True, False])
+def test_a_server_that_has_stopped_says_that_it_cannot_start(tmp_path, has_run):
+    server = new_server(tmp_path)
+    if has_run:
+        server.start()
+    server.stop()
+    for again in (server.start, server.__enter__):
+        with pytest.raises(RuntimeError, match="server n1 has stopped for good; make a new one"):
+            again()
+    server.stop()
+
+
+@pytest.mark.parametrize("kind", [Path, str, os.fsencode])
+def test_a_relative_directory_stays_the_same_after_chdir(tmp_path, monkeypatch, kind):
+    (tmp_path / "elsewhere" / "data").mkdir(parents=True)
+    monkeypatch.chdir(tmp_path)
+    with serving(kind("data")) as (server, client):
+        client.execute(b"count")
+        os.chdir("elsewhere")
+        server.node.take_snapshot(PATIENCE)
+        client.execute(b"count")
+    with serving(tmp_path / "data") as (server, client):
+        assert client.query(b"total") == b"2"
+    assert not os.listdir(tmp_path / "elsewhere" / "data")
+
+
+SLIPS = {
+    "client.execute('count')": "command must be bytes, not str; write b'...'",
+    "client.query('total')": "query must be bytes, not str",
+    "client.execute(None)": "command must be bytes, not NoneType",
+    "node.propose('count', 1)": "command must be bytes, not str",
+    "node.propose(b'count', None)": "timeout must be a number of seconds, not None",
+    "node.propose_many(b'count', 1)": "each of commands must be bytes, not int",
+    "node.propose_many([b'count', 'count'], 1)": "each of commands must be bytes, not str",
+    "node.read('total', 1)": "query must be bytes, not str",
+    "Client(cluster, timeout=None)": "timeout must be a number of seconds",
+    "Client('n1=127.0.0.1:1')": "cluster must map ids to addresses, as parse_cluster",
+    "Client({'n1': '127.0.0.1:1'})": "cluster must map ids to addresses",
+    "RaftServer('n1', 'n1=127.0.0.1:1', 'data', Counter())": "addresses must map ids to addresses",
+    "RaftServer('n1', cluster, None, Counter())": "data_dir must be a path, not NoneType",
+}
+
+
+def test_an_argument_of_the_wrong_type_is_named_and_nothing_is_executed(tmp_path):
+    with serving(tmp_path) as (server, client):
+        client.execute(b"count")
+        for slip, words in SLIPS.items():
+            with pytest.raises(TypeError) as raised:
+                eval(slip, {**globals(), "client": client, "node": server.node, "cluster": server.cluster})
+            assert str(raised.value).startswith(words), slip
+        assert client.execute(b"count") == b"2"
+
+
+def test_a_server_that_is_not_in_its_list_makes_no_directory(tmp_path):
+    with pytest.raises(ValueError, match="server n2 is not among the servers of the cluster: n1"):
+        RaftServer("n2", free_addresses("n1"), tmp_path / "n2", Counter())
+    assert not os.listdir(tmp_path)
+
+
+def test_commands_may_come_from_a_generator(tmp_path):
+    """Checking their sizes must not use it up."""
+    with serving(tmp_path) as (server, client):
+        client.execute(bytearray(b"count"))
+        assert server.node.propose_many((b"count" for _ in range(2)), math.inf) == [b"2", b"3"]
+
+
+def test_one_option_can_change_while_the_others_keep_the_servers_defaults(tmp_path):
+    with serving(tmp_path, options=dataclasses.replace(raft_threads.SERVER_OPTIONS, pre_vote=True)) as (server, _):
+        assert server.node.monitor.options == Options(pre_vote=True, check_quorum=True)
+    assert not Options(pre_vote=True).check_quorum, "as in every release"
+
+
+def test_each_public_name_is_exported_and_marked_as_typed():
+    assert {*raft_threads.PUBLIC, "PUBLIC"} == set(raft_threads.__all__) <= set(dir(raft_threads))
+    assert all(getattr(raft_threads, name) for name in raft_threads.__all__)
+    assert Path(raft_threads.__file__).with_name("py.typed").exists()
+
+
+def test_a_type_checker_knows_the_public_names_and_no_others(tmp_path, monkeypatch):
+    api = pytest.importorskip("mypy.api", reason="mypy is not installed; `.ci/run` has it")
+    monkeypatch.chdir(Path(raft_threads.__file__).parents[1])
+    program = f"from raft_threads import {', '.join(raft_threads.PUBLIC)}\n"
+    program += "from raft_threads import Clinet\nClient({}).execute('count')\n"
+    (tmp_path / "mine.py").write_text(program)
+    errors = [line for line in api.run([str(tmp_path / "mine.py")])[0].splitlines() if ": error: " in line]
+    assert len(errors) == 2 and 'no attribute "Clinet"' in errors[0] and 'expected "bytes"' in errors[1]
