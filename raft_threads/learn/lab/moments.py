@@ -59,7 +59,7 @@ class Moments:
             words = Words("The figure starts over", "It uses new servers.", "", 3)
             self.tell(words, servers=list(servers), again=True)
         elif servers:
-            self.tell(servers=list(servers), **({"about_logs": True} if self.is_about_logs else {}))
+            self.tell(servers=list(servers), about_logs=self.is_about_logs)
 
     def tell(self, words: Optional[Words] = None, **details: Any) -> None:
         """Add a moment."""

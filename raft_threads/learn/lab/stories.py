@@ -35,7 +35,7 @@ class PageStage(StillStage):
         self._watcher: Optional[Watcher] = None
         # The first heading comes before the cluster, and the page can't show a time without one.
         self._heading: Optional[tuple[str, str]] = None
-        self._notes: Mapping[str, str] = {}
+        self._notes: Optional[Mapping[str, str]] = None
 
     def play(self, cleanup: ExitStack) -> None:
         """Play the story to its end. Raises TakenOver at the scene of the settings."""
@@ -98,7 +98,7 @@ class PageStage(StillStage):
         self._moments.tell(
             scene=self._scenes, title=title, text=text, **({"notes": self._notes} if self._notes else {})
         )
-        self._notes = {}
+        self._notes = None
         if self._scenes == self._settings.scene:
             raise TakenOver
         self._scenes += 1
