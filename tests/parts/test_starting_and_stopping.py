@@ -1,5 +1,6 @@
 """docs/your-own.md: how a program makes, starts and stops servers and clients, and the slips that it may make."""
 
+import copy
 import dataclasses
 import math
 import os
@@ -69,6 +70,7 @@ SLIPS = {
     "node.propose_many(b'count', 1)": "each of commands must be bytes, not int",
     "node.propose_many([b'count', 'count'], 1)": "each of commands must be bytes, not str",
     "node.read('total', 1)": "query must be bytes, not str",
+    "copy.deepcopy(client)": "a Client can't be sent to another process; send the cluster",
     "Client(cluster, timeout=None)": "timeout must be a number of seconds",
     "Client('n1=127.0.0.1:1')": "cluster must map ids to addresses, as parse_cluster",
     "Client({'n1': '127.0.0.1:1'})": "cluster must map ids to addresses",
@@ -82,7 +84,9 @@ def test_an_argument_of_the_wrong_type_is_named_and_nothing_is_executed(tmp_path
         client.execute(b"count")
         for slip, words in SLIPS.items():
             with pytest.raises(TypeError) as raised:
-                eval(slip, {**globals(), "client": client, "node": server.node, "cluster": server.cluster})
+                eval(
+                    slip, {**globals(), "copy": copy, "client": client, "node": server.node, "cluster": server.cluster}
+                )
             assert str(raised.value).startswith(words), slip
         assert client.execute(b"count") == b"2"
 

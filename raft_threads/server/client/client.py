@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 from collections.abc import Mapping, Sequence
 from functools import partial
-from typing import Any, Callable, Optional
+from typing import Any, Callable, NoReturn, Optional
 
 from raft_threads import state_machine
 from raft_threads.server.client.leader_requests import CONNECT_TIMEOUT, GRACE, Deadline, LeaderRequests, Repeating
@@ -116,6 +116,10 @@ class Client:
 
     def __exit__(self, *exception: object) -> None:
         self.close()
+
+    def __reduce__(self) -> NoReturn:
+        """Say what to do when `multiprocessing` tries to send this client to a worker."""
+        raise TypeError("a Client can't be sent to another process; send the cluster, and make a Client there")
 
     def close(self) -> None:
         """Close the connections. Those that other threads are using stay open until the answer arrives."""
