@@ -95,9 +95,7 @@ class PageStage(StillStage):
             self._tell_of_scene(*self._heading)
 
     def _tell_of_scene(self, title: str, text: str) -> None:
-        self._moments.tell(
-            scene=self._scenes, title=title, text=text, **({"notes": self._notes} if self._notes else {})
-        )
+        self._moments.tell(scene=self._scenes, title=title, text=text, notes=self._notes)
         self._notes = None
         if self._scenes == self._settings.scene:
             raise TakenOver

@@ -41,7 +41,7 @@ export const ACTS = {
   write: ["Write a value", (stage) => stage.withLeader((leader) => stage.do("put", "xyz"[stage.writes % 3], String(stage.writes + 1), leader))],
   "crash-leader": ["Crash the leader", (stage) => stage.withLeader((leader) => stage.do("crash", leader))],
   "cut-leader": ["Disconnect the leader", (stage) => stage.withLeader((leader) => stage.do("cut-off", leader))],
-  repair: ["Repair everything", (stage) => stage.repair()],
+  repair: ["Repair all", (stage) => stage.repair()],
 };
 
 export class Stage {
