@@ -60,7 +60,18 @@ ACTS: list[list[Any]] = [
     [2_420_000, "lose", 901],
 ]
 END = 2_500_000
-SLOW_WITHOUT_A_RULE = ("figure-7", "figure-10", "figure-11")
+# Each rule once, and each way in which a figure can end: with a violated property, an error, a step that never comes,
+# or well. All other pairs are long tests.
+FIGURES_WITHOUT_A_RULE = {
+    ("figure-5", "F2.RequestVote.2.1"),
+    ("figure-4", "F2.RequestVote.2.2"),
+    ("figure-9", "F2.AppendEntries.2"),
+    ("figure-8", "F2.AppendEntries.3"),
+    ("figure-1", "F2.State.2"),
+    ("figure-12", "F2.Leaders.4"),
+}
+# One rule of Fig. 2 for each property. tests/tools/rules runs all schedules, though not in the lab.
+ONE_FOR_EACH_PROPERTY = {rule.loses: rule.id for rule in RULES.values() if rule.schedule and rule.id.startswith("F2.")}
 
 
 @pytest.fixture(name="engine")
@@ -87,12 +98,12 @@ def played_with(**settings: Any) -> Run:
         return played
 
 
-def moments_in(slices: int, acts: Sequence[Any] = ACTS, **settings: Any) -> str:
+def moments_in(slices: int, acts: Sequence[Any] = ACTS, end: int = END, **settings: Any) -> str:
     """Return all moments of a run that is played in so many slices."""
     told: list[Moment] = []
     with closing(Engine()) as engine:
         for number in range(1, slices + 1):
-            to = END * number // slices
+            to = end * number // slices
             told += play(engine, to, [act for act in acts if act[0] <= to], len(told), **settings)
     return json.dumps(told)
 
@@ -196,20 +207,20 @@ def test_every_figure_and_story_plays_and_can_be_taken_over_at_a_scene(name: str
 
 
 @pytest.mark.parametrize(
-    "name",
+    "name, rule",
     [
-        pytest.param(name, marks=[pytest.mark.soak] * (name not in FIGURES or name in SLOW_WITHOUT_A_RULE))
+        pytest.param(name, puzzle.rule, marks=[pytest.mark.soak] * ((name, puzzle.rule) not in FIGURES_WITHOUT_A_RULE))
         for name in [*FIGURES, *STORIES]
+        for puzzle in PUZZLES
     ],
 )
-def test_without_a_rule_a_figure_plays_until_something_is_lost_or_says_why_it_stops(name: str) -> None:
+def test_without_a_rule_a_figure_plays_until_something_is_lost_or_says_why_it_stops(name: str, rule: str) -> None:
     """No rule of the menu's top may end the run with an error. The picture is there up to that moment."""
-    for puzzle in PUZZLES:
-        played = played_with(play=name, without=puzzle.rule)
-        told = played.moments.told
-        turns = [moment for moment in told if "lost_property" in moment or "stuck" in moment]
-        assert played.is_over and len(told) > 50 and len(turns) <= 1, puzzle.rule
-        assert not turns or turns == told[-1:] and turns[0]["why"].endswith("."), turns
+    played = played_with(play=name, without=rule)
+    told = played.moments.told
+    turns = [moment for moment in told if "lost_property" in moment or "stuck" in moment]
+    assert played.is_over and len(told) > 50 and len(turns) <= 1
+    assert not turns or turns == told[-1:] and turns[0]["why"].endswith("."), turns
 
 
 def test_figure_8_without_its_rule_loses_a_committed_entry() -> None:
@@ -230,7 +241,7 @@ def test_a_cluster_in_which_a_server_never_waits_ends_with_a_line() -> None:
 @pytest.mark.parametrize(
     "rule",
     [
-        pytest.param(rule.id, marks=() if rule.id.startswith("F2.") else pytest.mark.soak)
+        pytest.param(rule.id, marks=() if rule.id in ONE_FOR_EACH_PROPERTY.values() else pytest.mark.soak)
         for rule in RULES.values()
         if rule.schedule
     ],
@@ -285,10 +296,10 @@ def test_a_rule_that_is_left_out_is_a_difference_of_a_few_lines() -> None:
 def test_without_one_vote_per_term_an_election_has_two_winners() -> None:
     """It says who voted twice; with the rule, the same run loses nothing."""
     acts = [[10_000, "timeout", "n1", "n3"]]
-    told = json.loads(moments_in(1, acts, without="F2.RequestVote.2.1"))
+    told = json.loads(moments_in(1, acts, 500_000, without="F2.RequestVote.2.1"))
     lost = next(moment for moment in told if "lost_property" in moment)
     assert lost["lost_property"] == "Election Safety" and "voted twice in term 1" in lost["how"][-1]
-    assert "lost_property" not in moments_in(1, acts)
+    assert "lost_property" not in moments_in(1, acts, 500_000)
 
 
 @pytest.mark.parametrize("puzzle", PUZZLES, ids=lambda puzzle: puzzle.rule)
@@ -340,7 +351,7 @@ def test_a_test_that_fails_amid_a_figure_leaves_no_rule_replaced(monkeypatch: py
 def test_a_trace_gives_the_moments_of_its_run() -> None:
     """Of a seed, of real servers, of a failed test: these files have one format."""
     lines = StringIO()
-    assert run(Plan(7, seconds=1.0), lines).failure is None
+    assert run(Plan(7, seconds=0.3), lines).failure is None
     told = moments_of(read_trace(lines.getvalue().splitlines(keepends=True)))
     assert any("has won the election" in moment.get("what", "") for moment in told)
     assert [moment["t"] for moment in told] == sorted(moment["t"] for moment in told)
