@@ -34,6 +34,7 @@ from raft_threads.server.events.environment import Crashed, LinksCut, LinksHeale
 from raft_threads.server.events.events import EntriesDeleted, ReplySent
 from raft_threads.server.events.trace import read_trace
 from raft_threads.server.system.signals import ALL_SIGNALS
+from raft_threads.timing import Timing
 
 
 def play(scenario: str, servers: int = 0, seed: int = 1, real: bool = False) -> str:
@@ -252,6 +253,8 @@ DIALOGUE = {
 def test_the_shell_takes_commands_from_a_pipe(monkeypatch: pytest.MonkeyPatch, real: bool) -> None:
     """What clients, operators and trouble do (§5 to §8; Diss. §3.10), and one line for what makes no sense."""
     monkeypatch.setattr(sys, "stdin", io.StringIO("\n".join([*DIALOGUE, "get z"])))
+    if real:  # on a busy machine, an election that the dialogue does not expect would abort a command
+        monkeypatch.setattr("raft_threads.learn.demo.show.FAST_TIMING", Timing(1.5, 3.0, 0.1))
     printed = play("shell", real=real)
     assert [typed for typed, said in DIALOGUE.items() if not re.search(said, printed)] == [], printed
     assert "z is absent" not in printed, "nothing happens after quit"

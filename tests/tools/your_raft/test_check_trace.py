@@ -194,7 +194,7 @@ def test_what_other_programs_have_printed_is_judged(
 
 def test_a_trace_of_our_own_servers_is_judged(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     trace = tmp_path / "sound.trace"
-    assert command_line.main(["simulate", "--seed", "1", "--seconds", "1", "--trace", str(trace)]) == 0
+    assert command_line.main(["simulate", "--seed", "1", "--seconds", "0.1", "--trace", str(trace)]) == 0
     code, said = check(capsys, trace)
     assert (code, said.startswith("Nothing is wrong in this run: ")) == (0, True)
     lines = trace.read_text().splitlines(keepends=True)

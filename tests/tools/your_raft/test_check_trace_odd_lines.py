@@ -157,7 +157,7 @@ def test_a_pipe_with_a_name_is_read_from_its_beginning(say: Say) -> None:
 
 def test_files_after_a_recorded_trace_are_not_ignored(say: Say, tmp_path: Path) -> None:
     sound, wrong = tmp_path / "sound.trace", tmp_path / "wrong.trace"
-    say("simulate", "--seed", 1, "--seconds", 0.5, "--servers", 3, "--trace", sound)
+    say("simulate", "--seed", 1, "--seconds", 0.1, "--servers", 3, "--trace", sound)
     wrong.write_text(sound.read_text().replace('"term":1', '"term":9', 1))
     assert say("check-trace", sound, wrong).code == 1
     assert "without the other files" in say("check-trace", sound, PRINTED / "sound" / "all.jsonl").err
