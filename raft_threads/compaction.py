@@ -1,4 +1,4 @@
-"""Log compaction by snapshots (§7): one function per rule. Read it beside Fig. 12 and Fig. 13.
+"""Log compaction by snapshots (§7), as small functions. Read it beside Fig. 12 and Fig. 13.
 
 Each server takes its own snapshots, of the entries that it has applied. Once a snapshot is on disk, the server discards
 those entries. A leader sends its snapshot to a follower that needs discarded entries.

@@ -1,4 +1,4 @@
-"""Linearizable reads without writing to the log (§8; Diss. §6.4): one function per rule.
+"""Linearizable reads without writing to the log (§8; Diss. §6.4), as small functions.
 
 A deposed leader must not answer, so a leader first exchanges heartbeats with a majority. An answer must include
 everything committed before the read arrived, so the leader first applies all of that. Neither rule needs a clock.

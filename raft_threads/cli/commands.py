@@ -78,7 +78,7 @@ LEARNING = {
     **scenario("story", "an election, replication, a partition, a crash and a restart"),
     "lab": Command("a live cluster in the browser: pause it, go back, break a rule", "learn.lab.command.main"),
     "figure-2": Command(
-        "the paper's summary of Raft, with the function for each rule", "learn.rules.figure_2_command.main"
+        "the paper's summary of Raft, with the code for each rule", "learn.rules.figure_2_command.main"
     ),
     "rule": Command("one rule: why it is there, its code, and its tests", "learn.rules.rule_command.main"),
     "step": Command("one rule, line by line: opens pdb in its test", "learn.rules.step_command.main"),

@@ -34,12 +34,12 @@ TOPICS: dict[str, Topic] = {
     "follower": Topic("what a follower does with an AppendEntries", "§5.3", what_a_follower_does),
     "logs": Topic("which logs can occur", "§5.3, §5.4.1", which_logs_occur),
     "commit": Topic("how far a leader commits", "§5.3, §5.4.2", how_far_a_leader_commits),
-    "without": Topic("what is lost without a rule", "Fig. 3", what_is_lost),
+    "without": Topic("what goes wrong without a rule", "Fig. 3", what_is_lost),
 }
 # Parts of the last topic. The quiz asks about them only if `--topic` names them.
 SECTIONS = {"safe": "§5.4", "joint": "§6", "snapshot": "§7", "session": "§8"}
 TOPICS.update(
-    (name, Topic(f"what is lost without a rule of {section}", section, partial(what_is_lost, section=section)))
+    (name, Topic(f"what goes wrong without a rule of {section}", section, partial(what_is_lost, section=section)))
     for name, section in SECTIONS.items()
 )
 
@@ -75,8 +75,8 @@ class Quiz:
     def run(self) -> None:
         """Ask all questions. Raises Ended when the answers end before."""
         introduction = (
-            "Type ? if you don't know, and q to end. The answers aren't written down anywhere: the servers' own rules "
-            f"work them out. `--seed {self._seed}` asks the same questions again."
+            "Type ? if you don't know, and q to quit. The answers are computed by the same code that the servers "
+            f"run. `--seed {self._seed}` asks the same questions again."
         )
         self._say(*wrapped(introduction))
         for number, topic in zip(range(1, self._questions + 1), topics_for(self._seed, self._topics)):

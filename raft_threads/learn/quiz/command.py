@@ -46,8 +46,8 @@ def build_parser() -> argparse.ArgumentParser:
     """Return the parser of the quiz's arguments."""
     parser = argparse.ArgumentParser(
         prog=prog("quiz"),
-        description="New questions each time, like those of the paper's user study (§9.1). The rules work out the "
-        "answers, and the quiz explains them. Answers may come from a pipe, one per line.",
+        description="Ask new questions each time, like those of the paper's user study (§9.1). The servers' own code "
+        "computes the right answers, and the quiz explains them. Your answers may come from a pipe, one per line.",
         epilog="Exit code 0 when the quiz is over, whatever the score; 130 after Ctrl-C.",
     )
     parser.add_argument("--list", action="store_true", help="list the topics")

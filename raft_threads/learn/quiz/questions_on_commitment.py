@@ -64,15 +64,15 @@ def reason(before: State, after: State) -> str:
     stored = replication.index_stored_on_majority(after)
     term = after.log.term_at(stored)
     if stored == 0:
-        return "S1 knows of no entry yet that three of five servers store."
+        return "As far as S1 knows, no entry is stored on three of the five servers yet."
     if stored <= before.commit_index:
-        return f"S1 knows that three of five servers store the entries up to {stored}. It had committed these before."
+        return f"S1 knows that three of five servers store the entries up to {stored}. These were already committed."
     if term == after.current_term:
         return (
-            f"S1 knows that three of five servers store the entries up to {stored}, and entry {stored} is of its own "
-            "term. So S1 commits it, and all entries before it."
+            f"S1 knows that three of five servers store the entries up to {stored}, and entry {stored} is from "
+            "its current term. So S1 commits it, and all entries before it."
         )
     return (
-        f"S1 knows that three of five servers store the entries up to {stored}. But entry {stored} is of term {term}, "
-        f"and a leader counts replicas only for entries of its own term, {after.current_term} (Fig. 8)."
+        f"S1 knows that three of five servers store the entries up to {stored}. But entry {stored} is from term "
+        f"{term}, not {after.current_term}, so S1 does not commit it: a later leader might replace it (Fig. 8)."
     )

@@ -28,12 +28,12 @@ def who_can_win(dice: random.Random) -> Question:
         [
             "Five servers are up and connected. There is no leader, and no server has voted in the next term.",
             draw(states.values(), SERVERS),
-            "Which of them can win the next election, if it alone starts an election?",
+            "Which of them could win the next election, as its only candidate?",
         ],
         Choice(SERVERS, winners, several=True),
         [
-            "A voter compares last entries: the later term wins, then the larger index. It denies its vote if its own "
-            "log is more up-to-date.",
+            "A server denies its vote if its own log is more up-to-date than the candidate's. It compares the last "
+            "entries: the later term wins, and if the terms are equal, the higher index wins.",
             [
                 f"{each.id}: last entry {last_entry(each.log)}; votes from {' '.join(votes[each.id])}"
                 for each in states.values()

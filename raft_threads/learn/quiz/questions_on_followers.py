@@ -102,7 +102,7 @@ def wrong_outcomes(follower: State, request: AppendEntries) -> dict[Outcome, str
             wrong.setdefault(outcome_of(follower, request), f"would be right without {rule.id}: {rule.says}")
     if not right.success:
         cut = right._replace(terms=right.terms[: max(follower.commit_index, request.prev_log_index - 1)])
-        wrong.setdefault(cut, "deletes entries without a conflict with a new one (F2.AppendEntries.3).")
+        wrong.setdefault(cut, "deletes entries that don't conflict with any new entry (F2.AppendEntries.3).")
         wrong.setdefault(right._replace(success=True), "would tell the leader that the follower stores the entries.")
     return {outcome: mistake for outcome, mistake in wrong.items() if outcome is not None and outcome != right}
 
@@ -115,7 +115,7 @@ def reason(follower: State, request: AppendEntries) -> str:
     if rule == REFUSED:
         term = log.term_at(index)
         held = f"has no entry {index}" if term is None else f"has an entry {index} of term {term}"
-        return f"Rule 2: prev_log_index is {index}, prev_log_term {request.prev_log_term}. But {follower.id} {held}."
+        return f"Rule 2: prev_log_index is {index}, prev_log_term {request.prev_log_term}, but {follower.id} {held}."
     conflict = replication.first_conflict(log, request.entries)
     last_new, commit_index = replication.last_new_index(request), follower.commit_index
     appends = conflict or last_new > log.last_index

@@ -186,7 +186,7 @@ def reason(logs: Logs) -> tuple[str, tuple[str, ...], str]:
         return "can occur:", possible()[key].steps, ""
     for server, log in zip(SERVERS, logs):
         if decreases(log):
-            return f"cannot occur: terms in a log never decrease, as they do in {server}.", (), OWN_TERM
+            return f"cannot occur: the terms in {server}'s log decrease, which never happens.", (), OWN_TERM
     for one, other in combinations(zip(SERVERS, logs), 2):
         clash = clash_of(one, other)
         if clash is not None:
@@ -208,8 +208,8 @@ def clash_of(one: tuple[str, Terms], other: tuple[str, Terms]) -> Optional[tuple
         if before != others_before:
             if any(mine == theirs == term for mine, theirs in zip(log, another)):
                 index = max(index for index, pair in enumerate(zip(log, another), 1) if pair == (term, term))
-                text = f"{first} and {second} have the same entry {index} of term {term}, and different ones before it."
+                text = f"{first} and {second} have the same entry {index} of term {term}, but differ before it."
                 return text, CONSISTENCY_CHECK
-            text = f"term {term} begins at different places in {first} and {second}. That would need two leaders."
+            text = f"term {term} begins at different places in {first} and {second}, so it would need two leaders."
             return text, ONE_VOTE
     return None

@@ -26,13 +26,14 @@ def what_is_lost(dice: random.Random, section: str = "") -> Question:
             f"One rule is missing ({rule.read}): {rule.says}",
             f"What happens instead: {rule.does}",
             f"A run: {rule.schedule.story}",
-            "What is lost first? (Liveness: the cluster no longer makes progress. Linearizability: clients see results "
-            "that no order of their operations explains. Persistence: a server loses what it has acknowledged.)",
+            "Which property is violated first? Three of them are not in Fig. 3: Liveness means that the cluster makes "
+            "progress, Linearizability that some order of the clients' operations explains their results, and "
+            "Persistence that a server keeps what it has acknowledged.",
         ],
         one_of(LOSSES, outcome.lost.property),
         [
-            f"{outcome.lost.property} is lost: {outcome.lost.detail}.",
-            f"With the rule nothing is lost: {run(rule.schedule, seed=outcome.seed).ending}",
+            f"{outcome.lost.property} is violated: {outcome.lost.detail}.",
+            f"With the rule, no property is violated: {run(rule.schedule, seed=outcome.seed).ending}",
             f"To see both runs: {hint('break', rule.id)}",
         ],
         [rule.id],

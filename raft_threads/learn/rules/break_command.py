@@ -35,7 +35,7 @@ ARROW = "-->"
 def main(argv: list[str]) -> int:
     """Run a cluster without one rule, or list what is lost without several."""
     parser = build_parser(
-        "break", "Run a cluster without one rule of the paper, and then with it, and see what is lost."
+        "break", "Run a cluster without one rule of the paper, and then with it, to see which property is violated."
     )
     parser.add_argument("--diagram", type=Path, metavar="FILE", help="also draw the run, as an SVG")
     parser.add_argument("--whole", action="store_true", help="show the whole run, not just its decisive part")
@@ -46,7 +46,7 @@ def main(argv: list[str]) -> int:
         return 0
     (rule,) = rules
     if rule.schedule is None:
-        print("\n".join([*announcement(rule), "", *wrapped(f"A run without it loses nothing. {rule.unseen}")]))
+        print("\n".join([*announcement(rule), "", *wrapped(f"A run without it violates no property. {rule.unseen}")]))
         print(f"{MARGIN}Its tests fail without it: {hint('rule', rule.id)}")
         return 0
     if arguments.diagram is not None:
@@ -124,7 +124,7 @@ def story(schedule: Schedule, outcome: Outcome, drawn: Sequence[str]) -> list[st
         *drawn,
         "",
         *indented(TEXT_LEGEND),
-        f"{ARROW}             from here on, the run with the rule is different",
+        f"{ARROW}             the first step that differs from the run with the rule",
         "",
         *indented(outcome.cluster.picture()),
         f"{MARGIN}{LEGEND}",
@@ -137,5 +137,5 @@ def story(schedule: Schedule, outcome: Outcome, drawn: Sequence[str]) -> list[st
 def ending(outcome: Outcome) -> str:
     """Return how a run ended, in a sentence or two."""
     if outcome.lost is None:
-        return f"Nothing is lost. {outcome.ending}"
-    return f"{outcome.lost.property} is lost: {outcome.lost.detail}."
+        return f"No property is violated. {outcome.ending}"
+    return f"{outcome.lost.property} is violated: {outcome.lost.detail}."

@@ -1,4 +1,4 @@
-"""`run_demo.py figure-2`: the paper's summary of Raft, with the function for each rule."""
+"""`run_demo.py figure-2`: the paper's summary of Raft, with the code for each rule."""
 
 from __future__ import annotations
 
@@ -12,8 +12,8 @@ from raft_threads.learn.rules.find_code_and_tests import place_of
 
 FIGURE = "Fig. 2, "
 INTRODUCTION = (
-    "A condensed summary of Raft, in our words. Below each rule is the function that implements it. Most have only a "
-    "few lines."
+    "A condensed summary of Raft, in our words. Below each rule is the code that implements it. Most are small "
+    "functions over plain state, and the rest belong to the class State or to a server's threads."
 )
 COMMANDS = """\
 {rule}    its reason, code and tests
@@ -22,7 +22,7 @@ COMMANDS = """\
 
 def main(argv: list[str]) -> int:
     """Print the figure."""
-    description = "Show Figure 2, the paper's summary of Raft, with the function for each rule."
+    description = "Show Figure 2, the paper's summary of Raft, with the code for each rule."
     argparse.ArgumentParser(prog=prog("figure-2"), description=description).parse_args(argv)
     lines = ["== Figure 2  [§5]", "", *wrapped(INTRODUCTION)]
     rules = [rule for rule in RULES.values() if HEADINGS[rule.group].startswith(FIGURE)]

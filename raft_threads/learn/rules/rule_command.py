@@ -72,5 +72,5 @@ def sheet(rule: Rule) -> list[str]:
         ]
     else:
         lines.append("Its tests are not installed: they are in a checkout of the project.")
-    lost = f"{rule.loses} is lost." if rule.loses else "A run without it loses nothing."
+    lost = f"{rule.loses} is violated." if rule.loses else "A run without it violates no property."
     return [*lines, "", "Without it:", *wrapped(f"{rule.does} {lost}"), f"{MARGIN}{hint('break', rule.id)}"]

@@ -12,19 +12,24 @@ from raft_threads.learn.rules.find_code_and_tests import path_of
 INTRODUCTION = """\
 # The rule book
 
-Here are all {rules} rules of Figures 2 and 13 and of §6 to §8, in our words. `rule` prints one with its reason, its
-code and its tests, and `break` plays a run without it:
+Here are all {rules} rules of Figures 2 and 13 and of §6 to §8, in our words. `rule` prints one with its reason, code
+and tests, `break` runs a cluster without it, and `step` opens a debugger where it decides a test:
 
 ```
 python3 run_demo.py rule F2.Leaders.4
 python3 run_demo.py break F2.Leaders.4
+python3 run_demo.py step F2.Leaders.4
 ```
 
 `F2.Leaders.4` is the fourth bullet for leaders in Fig. 2, and `F2.Leaders.3.1` the first one below the third bullet.
 `F13.6` is step 6 of Fig. 13. §6 to §8 have no bullets, so `S6.4` is the fourth rule in the text.
 
-Without a rule, a run loses a property of Fig. 3, **Liveness** (no progress), **Linearizability** (no order explains the
-clients' answers) or **Persistence** (a disk lacks what its server has acknowledged).
+Most rules are small functions over plain state. Those that describe what a thread or a client does, such as sending
+heartbeats, are in `raft_threads/server`, and F2.State.4 is a default value in the class `State`.
+
+The last column names what a run without the rule violates: a property of Fig. 3, **Liveness** (the cluster makes no
+progress), **Linearizability** (no order of the clients' operations explains their results) or **Persistence** (a disk
+lacks something that its server has acknowledged).
 """
 MADE_BY = """
 ---
@@ -44,7 +49,7 @@ def sections() -> Iterator[str]:
     """Return a heading and a table for each part of the paper."""
     for heading, rules in groupby(RULES.values(), key=lambda rule: HEADINGS[rule.group]):
         yield f"\n## {heading}\n"
-        yield "| | the rule | function | lost without it |"
+        yield "| | the rule | code | violated without it |"
         yield "|---|---|---|---|"
         yield from map(row, rules)
 

@@ -164,9 +164,9 @@ def test_break_shows_a_run_that_goes_wrong_and_then_that_it_holds(say: Say) -> N
         "n1 commits 1\n",
         " n3 leads term 4\n",
         "n1 leader, term 3    [1 no-op] (3 no-op)\n",
-        "Leader Completeness is lost: n3 leads term 4 without entry 1 of term 1",
+        "Leader Completeness is violated: n3 leads term 4 without entry 1 of term 1",
         "Diagram: run.svg, ",
-        "The same with the rule in place:\n   Nothing is lost. ",
+        "The same with the rule in place:\n   No property is violated. ",
     ]
     places = [out.find(part) for part in parts]
     assert -1 not in places and places == sorted(places), out
@@ -210,7 +210,7 @@ def test_the_arrow_is_where_a_run_leaves_the_path_of_the_one_with_the_rule(rule:
 
 def test_break_writes_no_file_unless_it_is_asked_to(say: Say, tmp_path: Path) -> None:
     out = " ".join(output_of(say("run_demo.py break S8.1")).split())
-    assert "A run without it loses nothing. Any server can name the leader" in out
+    assert "A run without it violates no property. Any server can redirect" in out
     assert "Diagram" not in output_of(say("run_demo.py break F2.candidates.2"))
     assert list(tmp_path.iterdir()) == []
 
@@ -232,9 +232,9 @@ def test_break_shows_every_rule(rule: str, say: Say) -> None:
     diagram, left_out = Path("run.svg"), RULES[rule]
     out = " ".join(output_of(say(f"run_demo.py break {rule} --diagram run.svg")).split())
     if left_out.schedule is None:
-        assert f"A run without it loses nothing. {left_out.unseen}" in out and not diagram.exists()
+        assert f"A run without it violates no property. {left_out.unseen}" in out and not diagram.exists()
     else:
-        assert f"{left_out.loses} is lost: " in out and "with the rule in place: Nothing is lost. " in out
+        assert f"{left_out.loses} is violated: " in out and "with the rule in place: No property is violated. " in out
         assert "<svg " in diagram.read_text()
 
 

@@ -49,7 +49,7 @@ def must_catch_up(cluster: DirectedCluster, server: str, leader: str, seconds: f
 
 @schedule(LIVENESS, options=Options(max_chunk_bytes=10))
 def a_deposed_leader_goes_on_sending(cluster: DirectedCluster) -> str:
-    """n2 is elected, and n1 does not learn that. Both send n3 a snapshot, in many chunks."""
+    """n2 is elected, but the old leader n1 does not hear of it. Both send n3 a snapshot, in many chunks."""
     leave_n3_behind(cluster, "x" * 1200)
     cluster.reach("n2", last_applied=2)
     cluster.take_snapshot("n2")
@@ -58,14 +58,15 @@ def a_deposed_leader_goes_on_sending(cluster: DirectedCluster) -> str:
     cluster.heal()
     cluster.cut_one_way([("n1", "n2"), ("n2", "n1"), ("n3", "n1")])
     must_catch_up(cluster, "n3", "n2", 0.5)
-    return "n3 refused n1's chunks, and installed n2's snapshot."
+    return "n3 rejected n1's chunks, and installed n2's snapshot."
 
 
 @Rule(
     "F13.1",
     "§5.1, §7",
-    "Refuse a chunk from a leader whose term is older than ours.",
-    why="That leader has been replaced, and learns it from the reply.",
+    "Reject the chunk if the leader's term is older than current_term.",
+    why="That leader is out of date, and its chunks would disrupt a transfer from the new leader. The reply tells it "
+    "the newer term.",
     function="raft_threads.compaction.handle_install_snapshot",
     schedule=a_deposed_leader_goes_on_sending,
 )
@@ -77,7 +78,7 @@ def accept_chunks_of_any_term(state: State, request: InstallSnapshot) -> Install
 
 @schedule(LIVENESS, options=Options(max_chunk_bytes=100))
 def n3_needs_the_snapshot(cluster: DirectedCluster) -> str:
-    """n1 has discarded entries that n3 does not have. All servers are connected again."""
+    """While n3 is partitioned off, n1 discards entries that n3 lacks. Then the partition heals."""
     leave_n3_behind(cluster)
     cluster.heal()
     must_catch_up(cluster, "n3", "n1")
@@ -88,7 +89,7 @@ def n3_needs_the_snapshot(cluster: DirectedCluster) -> str:
     "F13.2",
     "§7",
     "Create a new snapshot file for the first chunk (offset 0).",
-    why="The next chunks are written to that file.",
+    why="A snapshot may be too large for one message, so the follower needs a place to collect the chunks.",
     function="raft_threads.compaction.begin_receiving",
     schedule=n3_needs_the_snapshot,
 )
@@ -98,7 +99,7 @@ def create_no_file(state: State, request: InstallSnapshot) -> None:
 
 @schedule(LIVENESS, options=Options(max_chunk_bytes=100))
 def every_other_reply_is_lost(cluster: DirectedCluster) -> str:
-    """n1 sends n3 a snapshot. Every other reply of n3 is lost, and n1 sends that chunk again."""
+    """n1 sends n3 a snapshot. Every other reply from n3 is lost, so n1 sends those chunks again."""
     leave_n3_behind(cluster)
     replies = count()
     cluster.network.hold(
@@ -117,8 +118,8 @@ def store_at_the_end(self: RequestHandlers, request: InstallSnapshot) -> Install
 @Rule(
     "F13.3",
     "§7",
-    "Write each chunk into the file at its offset. Ours also refuses a chunk that would leave a gap.",
-    why="A leader sends a chunk again if the reply was lost. The file must match the leader's byte for byte.",
+    "Write each chunk into the file at its offset. Our servers also reject a chunk that would leave a gap.",
+    why="A leader sends a chunk again if the reply was lost, and the file must still match the leader's byte for byte.",
     function="raft_threads.compaction.wants_chunk",
     also={"raft_threads.server.handlers.RequestHandlers.store_chunk": store_at_the_end},
     schedule=every_other_reply_is_lost,
@@ -133,20 +134,20 @@ def want_every_chunk(state: State, request: InstallSnapshot) -> bool:
 @Rule(
     "F13.4",
     "§7",
-    "If this is not the last chunk, reply, and wait for more.",
-    why="Part of a snapshot is of no use to a server.",
+    "If this is not the last chunk, reply and wait for more.",
+    why="A partial snapshot lacks part of the state, so it can't replace the log yet.",
     function="raft_threads.compaction.record_chunk",
     replaces="raft_threads.server.handlers.RequestHandlers.store_chunk",
     schedule=n3_needs_the_snapshot,
 )
 def treat_each_chunk_as_the_last(self: RequestHandlers, request: InstallSnapshot) -> InstallSnapshotReply:
-    """A follower treats every chunk as the last one. (A checksum at the end of the snapshot prevents worse.)"""
+    """A follower treats every chunk as the last one. (A checksum keeps it from installing the partial file.)"""
     return _store_chunk(self, request._replace(done=True))
 
 
 @schedule(LIVENESS, options=Options(max_chunk_bytes=100))
 def a_transfer_ends_midway(cluster: DirectedCluster) -> str:
-    """n1 crashes when n3 has a part of its snapshot. n2 is elected, and sends its own."""
+    """n1 crashes after it has sent n3 part of a snapshot. n2 is elected, and sends n3 its own snapshot."""
     leave_n3_behind(cluster)
     cluster.reach("n2", last_applied=2)
     cluster.take_snapshot("n2")
@@ -167,7 +168,7 @@ def abandon_nothing(state: State) -> bool:
 @Rule(
     "F13.5",
     "§7",
-    "Save the whole snapshot. Discard an older one, complete or partial.",
+    "Save the complete snapshot, and discard any older one, whether complete or partial.",
     why="The newest snapshot covers everything that an older one does.",
     function="raft_threads.compaction.begins_a_new_snapshot",
     also={"raft_threads.compaction.was_abandoned": abandon_nothing},
@@ -180,7 +181,7 @@ def keep_the_partial_one(state: State, request: InstallSnapshot) -> bool:
 
 @schedule(PERSISTENCE)
 def a_snapshot_arrives_late(cluster: DirectedCluster) -> str:
-    """n3 stores entries 2 and 3, and its reply is lost. n1 commits entry 2, and sends n3 a snapshot of it instead.
+    """n3 stores entries 2 and 3, but its reply is lost. n1 commits entry 2, and sends n3 a snapshot up to there.
 
     n3 does not know yet that entry 2 is committed.
     """
@@ -211,8 +212,8 @@ def a_snapshot_arrives_late(cluster: DirectedCluster) -> str:
 @Rule(
     "F13.6",
     "§7",
-    "If the log has an entry with the index and term of the snapshot's last one, keep the entries that follow it.",
-    why="The server may have acknowledged them, and the leader counts on that.",
+    "If the log contains the snapshot's last entry (same index and term), keep the entries that follow it.",
+    why="The server may have acknowledged those entries, and the leader may have counted them toward a majority.",
     function="raft_threads.compaction.has_its_last_entry",
     schedule=a_snapshot_arrives_late,
 )
@@ -223,7 +224,7 @@ def keep_no_entry(state: State, metadata: SnapshotMetadata) -> bool:
 
 @schedule(LOG_MATCHING, servers=FIVE)
 def entries_are_left_over(cluster: DirectedCluster) -> str:
-    """n1 and n2 have entries 2 and 3 of term 1. n3 commits an entry 2 of term 2, and sends n1 a snapshot of it."""
+    """n1 and n2 have entries 2 and 3 of term 1. n3 commits an entry 2 of term 2, and sends n1 a snapshot up to it."""
     cluster.begin("n1")
     cluster.connect_only("n1", "n2")
     cluster.propose(b"lost", via="n1")
@@ -236,14 +237,15 @@ def entries_are_left_over(cluster: DirectedCluster) -> str:
     cluster.connect_only("n1", "n3", "n4", "n5")
     cluster.run_until(lambda: cluster.state("n1").log.start.last_included_index == 2, "n1 installs the snapshot")
     cluster.run_for(0.01)
-    return "n1 discarded its log: its entry 2 was not the snapshot's."
+    return "n1 discarded its log, because its entry 2 was not the snapshot's last entry."
 
 
 @Rule(
     "F13.7",
     "§7",
     "If the log lacks the snapshot's last entry, discard the entire log.",
-    why="The snapshot covers what is committed in it. The rest was left over by an earlier leader.",
+    why="The snapshot already covers every committed entry in such a log. The other entries are left over from an "
+    "earlier leader.",
     function="raft_threads.compaction.install_snapshot",
     schedule=entries_are_left_over,
 )
@@ -260,7 +262,7 @@ def keep_later_entries(state: State, metadata: SnapshotMetadata) -> bool:
 
 @schedule(LINEARIZABILITY)
 def a_server_leads_after_a_snapshot(cluster: DirectedCluster) -> str:
-    """n3 learns from a snapshot that x was set. It is elected, and a client reads x there."""
+    """n3 installs a snapshot in which x is 1. Then n3 is elected, and a client asks it for x."""
     leave_n3_behind(cluster, "1")
     cluster.heal()
     cluster.reach("n3", last_applied=2)
@@ -272,9 +274,10 @@ def a_server_leads_after_a_snapshot(cluster: DirectedCluster) -> str:
 @Rule(
     "F13.8",
     "§7",
-    "Reset the state machine to the snapshot's contents, and load its configuration. Not needed if the state machine "
-    "has all of it already.",
-    why="The server will not get the entries that led there.",
+    "Reset the state machine to the snapshot's contents, and load the snapshot's configuration. Skip the reset if the "
+    "state machine has already applied those entries.",
+    why="The server will never receive the entries that the snapshot replaces, so it can get their effect only from "
+    "the snapshot.",
     function="raft_threads.compaction.must_reset_state_machine",
     replaces="raft_threads.sessions.Sessions.restore",
     schedule=a_server_leads_after_a_snapshot,
@@ -286,8 +289,8 @@ def keep_the_state_machine(self: Sessions, records: Iterable[bytes]) -> None:
 @Rule(
     "F13.Leaders.1",
     "§7",
-    "Send the chunks in order, and continue from what the follower has stored.",
-    why="Then the follower only has to remember how much it has.",
+    "Send the chunks in order, starting where the follower's stored bytes end.",
+    why="Then the follower has to remember only one number: how many bytes it has.",
     function="raft_threads.server.snapshot_thread.SnapshotTransfer.next_chunk",
     schedule=n3_needs_the_snapshot,
 )

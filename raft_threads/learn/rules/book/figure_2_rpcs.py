@@ -46,8 +46,9 @@ def an_old_request_arrives_late(cluster: DirectedCluster) -> str:
 @Rule(
     "F2.RequestVote.1",
     "§5.1",
-    "Refuse a candidate whose term is older than ours.",
-    why="A server has one vote per term. A late request from an old election must not use up the current one.",
+    "Deny the vote if the candidate's term is older than current_term.",
+    why="A server has one vote per term, and a late request from an old election must not use up the vote of the "
+    "current term.",
     function="raft_threads.election.grants_vote",
     schedule=an_old_request_arrives_late,
 )
@@ -70,9 +71,10 @@ def two_ask_one_voter(cluster: DirectedCluster) -> str:
 @Rule(
     "F2.RequestVote.2",
     "§5.2, §5.4.1",
-    "Vote for the candidate if we have not voted for another one in this term, and its log is at least as up-to-date "
-    "as ours.",
-    why="The first condition allows one winner per term. The second one gives the winner every committed entry.",
+    "Grant the vote if we have not voted for another candidate in this term, and the candidate's log is at least as "
+    "up-to-date as ours.",
+    why="The first condition allows at most one winner per term. The second ensures that the winner has every "
+    "committed entry.",
     function="raft_threads.election.grants_vote",
     schedule=two_ask_one_voter,
 )
@@ -84,8 +86,9 @@ def vote_for_every_candidate(state: State, request: RequestVote) -> bool:
 @Rule(
     "F2.RequestVote.2.1",
     "§5.2",
-    "Vote once per term: for the first candidate that asks, and for the same one if it asks again.",
-    why="Two majorities have a server in common. If each server votes once, only one candidate can get a majority.",
+    "Vote for at most one candidate per term: the first one that qualifies. If it asks again, it gets the vote again.",
+    why="Any two majorities have a server in common. If that server votes only once, two candidates can't both get a "
+    "majority.",
     function="raft_threads.election.has_not_voted_for_another",
     schedule=two_ask_one_voter,
 )
@@ -96,21 +99,22 @@ def vote_again(state: State, candidate_id: str) -> bool:
 
 @schedule(LEADER_COMPLETENESS)
 def a_candidate_misses_an_entry(cluster: DirectedCluster) -> str:
-    """n1 commits an entry with n2, and is cut off. n3, which does not have the entry, starts an election."""
+    """n1 commits an entry with n2's help, and is partitioned off. n3, which lacks the entry, starts an election."""
     cluster.connect_only("n1", "n2")
     cluster.start_election("n1")
     cluster.reach("n1", commit_index=1)
     cluster.connect_only("n2", "n3")
     cluster.start_election("n3", tries=2)
-    return "n2 did not vote for n3: its own log is more up-to-date."
+    return "n2 denied n3 its vote, because n2's log is more up-to-date."
 
 
 @Rule(
     "F2.RequestVote.2.2",
     "§5.4.1",
-    "A log is at least as up-to-date as ours if its last entry has a later term, or the same term and no lower index.",
-    why="A majority stores each committed entry. So every majority of voters has a server that refuses a candidate "
-    "without it.",
+    "The candidate's log is at least as up-to-date as ours if its last entry has a later term, or the same term and at "
+    "least the same index.",
+    why="Each committed entry is stored on a majority. So a candidate that lacks one can't win: every majority "
+    "includes a server that denies it the vote.",
     function="raft_threads.election.is_at_least_as_up_to_date",
     schedule=a_candidate_misses_an_entry,
 )
@@ -124,7 +128,7 @@ def accept_any_log(log: Log, last_log_index: int, last_log_term: int) -> bool:
 
 @schedule(LEADER_COMPLETENESS)
 def a_deposed_leader_is_heard_late(cluster: DirectedCluster) -> str:
-    """n1's entry 2 of term 1 reaches n3 late: n2 has been elected, and has committed another entry 2 with n3."""
+    """n1's entry 2 is delayed on its way to n3. Before it arrives, n2 is elected and commits a different entry 2."""
     cluster.begin("n1")
     cluster.hold("n1", "n3", entry=2)
     cluster.cut_one_way([("n1", "n2"), ("n2", "n1")])
@@ -138,14 +142,15 @@ def a_deposed_leader_is_heard_late(cluster: DirectedCluster) -> str:
     cluster.connect_only("n1", "n3")
     cluster.run_until(lambda: not cluster.leads("n1"), "n1 learns of term 2")
     cluster.start_election("n1")
-    return "n3 refused the entry of term 1, kept the committed one, and did not vote for n1."
+    return "n3 rejected the entry of term 1, kept the committed one, and did not vote for n1."
 
 
 @Rule(
     "F2.AppendEntries.1",
     "§5.1",
-    "Refuse a request from a leader whose term is older than ours.",
-    why="That leader has been replaced, and may not know it. Its entries may conflict with committed ones.",
+    "Reject the request if the leader's term is older than current_term.",
+    why="A newer term has begun, though that leader may not know it yet. Its entries may conflict with entries that a "
+    "newer leader has committed.",
     function="raft_threads.replication.handle_append_entries",
     schedule=a_deposed_leader_is_heard_late,
 )
@@ -166,25 +171,26 @@ def leave_a_leader_behind(cluster: DirectedCluster) -> None:
 
 @schedule(LOG_MATCHING)
 def a_third_leader_continues(cluster: DirectedCluster) -> str:
-    """n1 has an entry 2 that no other server has. When it is back, n3 leads, and sends entry 3 first."""
+    """While partitioned off, n1 appends an entry 2. When it reconnects, the new leader n3 first sends it entry 3."""
     leave_a_leader_behind(cluster)
     cluster.reach("n3", last_index=2)
     cluster.start_election("n3")
     cluster.heal()
     cluster.run_until(lambda: cluster.terms_of("n1") == cluster.terms_of("n3"), "n1's log is like n3's")
-    return "n1 refused entry 3, because its entry 2 is of another term. Then it got both from n3."
+    return "n1 rejected entry 3, because its entry 2 is from another term. Then n3 sent it both entries."
 
 
 @Rule(
     "F2.AppendEntries.2",
     "§5.3",
-    "Refuse the entries unless our log has an entry at prev_log_index whose term is prev_log_term.",
-    why="This is the consistency check. Logs with an entry in common then have all earlier ones in common.",
+    "Reject the request unless our log contains an entry at prev_log_index whose term is prev_log_term.",
+    why="This is the consistency check. It ensures that two logs with an entry in common also have all earlier entries "
+    "in common.",
     function="raft_threads.replication.matches_previous_entry",
     schedule=a_third_leader_continues,
 )
 def skip_the_consistency_check(log: Log, prev_log_index: int, prev_log_term: int) -> bool:
-    """A follower appends entries whatever comes before them in its log."""
+    """A follower appends new entries without checking the entry before them."""
     return True
 
 
@@ -192,7 +198,8 @@ def skip_the_consistency_check(log: Log, prev_log_index: int, prev_log_term: int
     "F2.AppendEntries.3",
     "§5.3",
     "If an existing entry conflicts with a new one (same index, different term), delete it and all that follow it.",
-    why="An earlier leader created it, and could not commit it. The log of the current leader decides.",
+    why="The existing entry comes from an earlier leader. It can't be committed, because the current leader has every "
+    "committed entry.",
     function="raft_threads.replication.delete_conflicting_entries",
     schedule=a_third_leader_continues,
 )
@@ -219,13 +226,14 @@ def a_short_message_arrives_after_a_longer_one(cluster: DirectedCluster) -> str:
 @Rule(
     "F2.AppendEntries.4",
     "§5.3",
-    "Append the new entries that are not in the log yet.",
-    why="Messages can arrive late, or twice. An old one must not delete entries that were acknowledged since.",
+    "Append any new entries that are not already in the log.",
+    why="Messages can arrive late or twice. An old message must not remove entries that the follower has acknowledged "
+    "in the meantime.",
     function="raft_threads.replication.append_new_entries",
     schedule=a_short_message_arrives_after_a_longer_one,
 )
 def end_the_log_with_the_message(log: Log, entries: Sequence[LogEntry]) -> None:
-    """A follower replaces all that its log has from the first new entry on, even if its log is longer."""
+    """A follower truncates its log at the first entry of each message, even if there is no conflict."""
     if entries:
         log.delete_from(entries[0].index)
     for entry in entries:
@@ -243,9 +251,9 @@ def hear_an_empty_heartbeat(cluster: DirectedCluster, leader: str) -> None:
 
 @schedule(STATE_MACHINE_SAFETY)
 def heartbeats_are_empty(cluster: DirectedCluster) -> str:
-    """n1 has an entry 2 that no other server has. It learns that n2's entry 2 is committed before it gets that entry.
+    """n1 has an entry 2 that no other server has. Before it gets n2's entry 2, it hears that index 2 is committed.
 
-    Until then n2's heartbeats are empty, as in Fig. 2. Ours carry entries, if there are any.
+    For this run, n2's heartbeats are empty, as in Fig. 2. Normally, ours carry any entries that the follower lacks.
     """
     leave_a_leader_behind(cluster)
     hear_an_empty_heartbeat(cluster, "n2")
@@ -256,10 +264,11 @@ def heartbeats_are_empty(cluster: DirectedCluster) -> str:
     "F2.AppendEntries.5",
     "§5.3",
     "If leader_commit is higher than commit_index, raise commit_index to it, but not past the last new entry.",
-    why="Our log matches the leader's up to the last new entry. Later entries may be left over from an earlier leader.",
+    why="The request shows only that our log matches the leader's up to the last new entry. Later entries may be left "
+    "over from an earlier leader.",
     function="raft_threads.replication.follow_leader_commit",
     schedule=heartbeats_are_empty,
 )
 def commit_past_the_new_entries(state: State, leader_commit: int, last_new: int) -> None:
-    """A follower commits up to leader_commit, whatever its log has there."""
+    """A follower commits up to leader_commit, even where its log may differ from the leader's."""
     state.commit_index = max(state.commit_index, leader_commit)

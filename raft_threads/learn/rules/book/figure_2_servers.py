@@ -52,13 +52,13 @@ def an_entry_does_not_leave_its_leader(cluster: DirectedCluster) -> str:
     cluster.isolate("n1")
     cluster.start_election("n2")
     cluster.reach("n2", last_applied=2)
-    return "n1 applied only its first entry: the second one was not committed."
+    return "n1 applied only its first entry, because the second one was not committed."
 
 
 @Rule(
     "F2.AllServers.1",
     "§5.3",
-    "Apply the committed entries to the state machine, in the order of the log, each one once.",
+    "Apply each committed entry to the state machine once, in log order.",
     why="State machines that execute the same commands in the same order reach the same state.",
     function="raft_threads.replication.entries_to_apply",
     schedule=an_entry_does_not_leave_its_leader,
@@ -80,8 +80,8 @@ def a_leader_learns_of_a_newer_term(cluster: DirectedCluster) -> str:
 @Rule(
     "F2.AllServers.2",
     "§5.1",
-    "If a request or a reply has a newer term than ours, adopt that term and become a follower.",
-    why="A newer term means a newer election. A leader or candidate of an older term is out of date.",
+    "If a request or a reply carries a term newer than current_term, adopt that term and become a follower.",
+    why="A newer term means that another election has begun, so a leader or candidate of an older term is out of date.",
     function="raft_threads.election.adopt_newer_term",
     schedule=a_leader_learns_of_a_newer_term,
 )
@@ -108,8 +108,8 @@ def one_candidate(cluster: DirectedCluster) -> str:
 @Rule(
     "F2.Followers.1",
     "§5.1, §5.2",
-    "Answer the requests of candidates and leaders.",
-    why="Without answers there is no majority: no leader is elected, and no entry is committed.",
+    "Respond to RPCs from candidates and leaders.",
+    why="Elections and commitment both need replies from a majority, so without replies the cluster makes no progress.",
     function="raft_threads.server.handlers.RequestHandlers.handle",
     schedule=one_candidate,
 )
@@ -129,8 +129,8 @@ def a_leader_sends_heartbeats(cluster: DirectedCluster) -> str:
 @Rule(
     "F2.Followers.2",
     "§5.2",
-    "Start an election if, for an election timeout, we have neither heard from the current leader nor granted a vote.",
-    why="A silent leader may have crashed. An election under a healthy leader would only disrupt it.",
+    "Start an election if, for a whole election timeout, we neither hear from the current leader nor grant a vote.",
+    why="A silent leader may have crashed. As long as the leader is heard, an election would only disrupt the cluster.",
     function="raft_threads.election.restarts_election_timer",
     schedule=a_leader_sends_heartbeats,
 )
@@ -144,7 +144,7 @@ def ignore_signs_of_life(reply: Reply, request_term: int) -> bool:
 
 @schedule(LIVENESS, timing=PAPER)
 def votes_are_split(cluster: DirectedCluster) -> str:
-    """No server is connected until all have voted for themselves. Then the network is repaired."""
+    """All servers are partitioned from each other until each has voted for itself. Then the partition heals."""
     cluster.partition(*([server] for server in cluster.servers))
     cluster.run_until(
         lambda: all(cluster.state(each).voted_for for each in cluster.servers), "all servers are candidates", 1.0
@@ -157,8 +157,8 @@ def votes_are_split(cluster: DirectedCluster) -> str:
 @Rule(
     "F2.Candidates.1",
     "§5.2",
-    "On becoming a candidate, start an election: the four points below.",
-    why="Every server waits for a leader. Without an election there is none.",
+    "On becoming a candidate, start an election, in the four steps F2.Candidates.1.1 to 1.4.",
+    why="Followers only wait for requests, so there is never a leader unless some server starts an election.",
     function="raft_threads.server.election_thread.ElectionThread.start_election",
     schedule=votes_are_split,
 )
@@ -210,8 +210,8 @@ def two_candidates_in_one_term(cluster: DirectedCluster) -> str:
 @Rule(
     "F2.Candidates.1.2",
     "§5.2",
-    "The candidate votes for itself.",
-    why="It counts itself in its majority. So it must not vote for another candidate of that term.",
+    "Vote for ourselves.",
+    why="A candidate counts its own vote toward its majority, so it must not also give that vote to a rival.",
     function="raft_threads.election.begin_election",
     schedule=two_candidates_in_one_term,
 )
@@ -225,7 +225,8 @@ def stay_free_to_vote(state: State, told_to_stand: bool = False) -> None:
     "F2.Candidates.1.3",
     "§5.2",
     "Reset the election timer, with a new random timeout.",
-    why="Votes need time to arrive. If candidates split the votes, random timeouts let one of them try first.",
+    why="Votes need time to arrive. And if the vote is split, random timeouts let one candidate retry before the "
+    "others.",
     function="raft_threads.timing.randomized_election_timeout",
     replaces="raft_threads.server.election_thread.randomized_election_timeout",
     schedule=votes_are_split,
@@ -238,8 +239,8 @@ def use_the_same_timeout(timing: Timing, fraction: float) -> float:
 @Rule(
     "F2.Candidates.1.4",
     "§5.2, §5.5",
-    "Send RequestVote to all other servers, again and again until they answer.",
-    why="A server votes only when it is asked.",
+    "Send RequestVote to all other servers, and retry until they answer.",
+    why="A server votes only when it is asked, and a request or its reply may be lost.",
     function="raft_threads.election.awaits_vote_of",
     schedule=one_candidate,
 )
@@ -252,7 +253,8 @@ def ask_no_server(state: State, peer: str) -> bool:
     "F2.Candidates.2",
     "§5.2",
     "A candidate becomes leader once a majority of the servers has voted for it.",
-    why="Two majorities have a server in common, which votes once. So a term has at most one leader.",
+    why="Any two majorities have a server in common, and that server votes only once. So a term has at most one "
+    "leader.",
     function="raft_threads.election.become_leader_if_elected",
     schedule=two_candidates_in_one_term,
 )
@@ -277,7 +279,7 @@ def one_of_two_wins(cluster: DirectedCluster) -> str:
     "F2.Candidates.3",
     "§5.2",
     "If an AppendEntries arrives from the leader of this term, become its follower.",
-    why="Only the winner of the election sends AppendEntries in this term.",
+    why="Only the winner of a term's election sends AppendEntries in that term, so this candidate can no longer win.",
     function="raft_threads.replication.recognize_leader",
     schedule=one_of_two_wins,
 )
@@ -292,7 +294,8 @@ def insist_on_our_election(state: State, leader_id: str) -> None:
     "F2.Candidates.4",
     "§5.2",
     "If the election timeout elapses without a winner, start a new election.",
-    why="If votes are split or lost, no candidate wins the term. In the next one, every server has a new vote.",
+    why="If the vote is split or replies are lost, no candidate wins the term. In the next term, every server can vote "
+    "again.",
     function="raft_threads.server.election_thread.ElectionThread.due_at",
     schedule=votes_are_split,
 )
@@ -307,8 +310,8 @@ def wait_for_votes_forever(self: ElectionThread) -> float:
 @Rule(
     "F2.Leaders.1",
     "§5.2",
-    "Once elected, send heartbeats (empty AppendEntries) to all servers, and repeat them while nothing else is sent.",
-    why="A server that hears nothing for an election timeout starts an election.",
+    "Once elected, send heartbeats (empty AppendEntries) to all servers, and repeat them during idle periods.",
+    why="Otherwise the followers would take the leader for crashed, and start an election.",
     function="raft_threads.server.peer_thread.PeerThread.work",
     schedule=a_leader_sends_heartbeats,
 )
@@ -322,7 +325,7 @@ def send_no_heartbeats(self: PeerThread) -> None:
 
 @schedule(LINEARIZABILITY)
 def a_client_asks_a_leader_that_is_cut_off(cluster: DirectedCluster) -> str:
-    """n1 has just been cut off, and a client sets x there. n2 is elected, and a client reads x there."""
+    """The leader n1 is partitioned off, and a client asks it to set x. n2 is elected, and a client asks n2 for x."""
     cluster.begin("n1")
     cluster.isolate("n1")
     with suppress(OutcomeUnknown):
@@ -336,7 +339,7 @@ def a_client_asks_a_leader_that_is_cut_off(cluster: DirectedCluster) -> str:
     "F2.Leaders.2",
     "§5.3",
     "Append a client's command to the log, and answer the client once the command has been applied.",
-    why="Until the entry is committed it can be lost, and until it is applied there is no result.",
+    why="An entry can still be lost until it is committed, and the command has no result until it is applied.",
     function="raft_threads.replication.append_command",
     replaces="raft_threads.server.node.Node.result_of",
     schedule=a_client_asks_a_leader_that_is_cut_off,
@@ -358,8 +361,9 @@ def a_client_sets_x(cluster: DirectedCluster) -> str:
 @Rule(
     "F2.Leaders.3",
     "§5.3",
-    "If the log has entries from a follower's next_index on, send them to it with AppendEntries.",
-    why="Entries only flow from the leader to the other servers.",
+    "If the log reaches a follower's next_index, send that follower an AppendEntries with the entries from next_index "
+    "on.",
+    why="Followers never ask for entries, so they get only what the leader sends them.",
     function="raft_threads.replication.append_entries_request",
     schedule=a_client_sets_x,
 )
@@ -382,7 +386,7 @@ def record_no_match(state: State, peer: str, index: int) -> None:
 
 @schedule(LIVENESS)
 def a_follower_is_behind(cluster: DirectedCluster) -> str:
-    """n1 commits an entry with n2, and crashes. n2 is elected with the vote of n3, which does not have the entry."""
+    """n1 commits an entry with n2's help, and crashes. n2 is elected with the vote of n3, which lacks the entry."""
     cluster.connect_only("n1", "n2")
     cluster.start_election("n1")
     cluster.reach("n1", commit_index=1)
@@ -396,13 +400,14 @@ def a_follower_is_behind(cluster: DirectedCluster) -> str:
 @Rule(
     "F2.Leaders.3.2",
     "§5.3",
-    "If the follower refuses them because the logs differ, move its next_index back, and try again.",
-    why="Two logs always agree somewhere, if only before entry 1. From there on, the follower gets the leader's.",
+    "If the follower rejects the entries because the logs differ, move its next_index back and retry.",
+    why="Two logs always match up to some index, even if that is 0. Once the leader finds it, the follower accepts "
+    "everything after it.",
     function="raft_threads.replication.back_up_next_index",
     schedule=a_follower_is_behind,
 )
 def try_the_same_again(state: State, peer: str, request: AppendEntries, reply: AppendEntriesReply) -> None:
-    """A leader sends a follower the same entries again."""
+    """After a rejection, a leader sends the same entries again."""
 
 
 @schedule(LEADER_COMPLETENESS, options=Options(max_entries_per_message=1))
@@ -410,8 +415,9 @@ def figure_8_with_three_servers(cluster: DirectedCluster) -> str:
     """Fig. 8, with three servers: a majority stores an entry of term 1, and a later leader replaces it.
 
     (a) n1 leads term 1, and crashes before it has sent its entry 1. (b) n3 leads term 2, appends another entry 1, and
-    crashes. (c) n1 restarts, leads term 3, and sends its old entry 1 to n2: now a majority stores it. (d) n1 is cut off
-    before it has sent an entry of term 3. n3 restarts. Its last entry has a later term than n2's, so n2 votes for it.
+    crashes. (c) n1 restarts, leads term 3, and sends its old entry 1 to n2: now a majority stores it. (d) n1 is
+    partitioned off before it has sent an entry of term 3. n3 restarts. Its last entry has a later term than n2's, so n2
+    votes for it.
     """
     for leader in ("n1", "n3"):
         cluster.hold(leader, "n2", kind=AppendEntries)
@@ -429,15 +435,15 @@ def figure_8_with_three_servers(cluster: DirectedCluster) -> str:
     cluster.start_again("n3")
     cluster.connect_only("n2", "n3")
     cluster.elect("n3")
-    return "n1 has not committed its old entry, so nothing is lost when n3 replaces it on n2."
+    return "n1 has not committed its old entry, so n3 may safely replace that entry on n2."
 
 
 @Rule(
     "F2.Leaders.4",
     "§5.3, §5.4.2, Fig. 8",
     "If a majority stores an entry of the leader's current term, commit that entry and all before it.",
-    why="Even an entry that a majority stores can still be lost: if its term is older, a later leader may replace it. "
-    "Once a majority stores an entry of the current term, no server without it can be elected.",
+    why="An entry from an earlier term is not safe even on a majority, because a later leader may still replace it "
+    "(Fig. 8). Once a majority stores an entry of the current term, no server that lacks it can be elected.",
     function="raft_threads.replication.advance_commit_index",
     schedule=figure_8_with_three_servers,
 )

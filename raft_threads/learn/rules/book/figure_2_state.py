@@ -40,9 +40,10 @@ def a_voter_restarts(cluster: DirectedCluster) -> str:
 @Rule(
     "F2.State.1",
     "§5.1, §5.5",
-    "current_term is the latest term that the server has seen. It starts at 0 and only increases. It is on disk before "
-    "the server answers an RPC.",
-    why="A server that restarts in an older term could vote, or lead, twice in the same term.",
+    "current_term is the latest term that the server has seen. It starts at 0 and only increases. The server saves it "
+    "to disk before it answers an RPC.",
+    why="Otherwise a server could restart in an older term, and then vote or lead a second time in a term that it has "
+    "already seen.",
     function="raft_threads.state.State.term_and_vote_are_saved",
     replaces="raft_threads.state.State.__post_init__",
     schedule=a_voter_restarts,
@@ -56,9 +57,9 @@ def forget_the_term(self: State, servers: Iterable[str]) -> None:
 @Rule(
     "F2.State.2",
     "§5.2, §5.5",
-    "voted_for is the candidate that got the server's vote in the current term, if any. It is on disk before the "
-    "server answers.",
-    why="A voter that restarts must not vote for another candidate of the same term.",
+    "voted_for is the candidate that got the server's vote in the current term, if any. The server saves it to disk "
+    "before it answers.",
+    why="Otherwise a server could restart and vote for a second candidate in the same term, and both could be elected.",
     function="raft_threads.server.disk_thread.Disk.write",
     replaces="raft_threads.state.State.__post_init__",
     schedule=a_voter_restarts,
@@ -78,15 +79,16 @@ def the_followers_crash(cluster: DirectedCluster) -> str:
         cluster.crash(follower, bytes_written=0)
     cluster.start_again("n2", "n3")
     cluster.start_election("n2")
-    return "n2 was elected, and has the entry: it was on disk before n2 acknowledged it."
+    return "n2 was elected and still has the entry, because it saved the entry before it acknowledged it."
 
 
 @Rule(
     "F2.State.3",
     "§5.3, §5.5",
-    "The log holds entries, each with a command and the term in which a leader received it. The first index is 1. New "
-    "entries are on disk before the server acknowledges them.",
-    why="A leader commits an entry once a majority has acknowledged it. A crash must not undo that.",
+    "Each log entry contains a command and the term in which a leader received it. The first index is 1. The server "
+    "saves new entries to disk before it acknowledges them.",
+    why="A leader commits an entry once a majority has acknowledged it, so those servers must still have it after a "
+    "crash.",
     function="raft_threads.log.Log.is_saved",
     schedule=the_followers_crash,
 )
@@ -97,7 +99,7 @@ def do_not_wait_for_the_log(self: Log) -> bool:
 
 @schedule(STATE_MACHINE_SAFETY)
 def an_old_leader_restarts(cluster: DirectedCluster) -> str:
-    """n1 appends an entry that no other server gets, and crashes. n2 commits another entry there. Then n1 restarts."""
+    """n1 appends an entry 2 that no other server gets, and crashes. n2 commits a different entry 2. n1 restarts."""
     cluster.begin("n1")
     cluster.isolate("n1")
     cluster.propose(b"lost", via="n1")
@@ -109,14 +111,15 @@ def an_old_leader_restarts(cluster: DirectedCluster) -> str:
     cluster.run_for(0.01)
     cluster.heal()
     cluster.reach("n1", last_applied=2)
-    return "n1 applied nothing until n2 told it what is committed. By then its own entry 2 was replaced."
+    return "n1 applied nothing until n2 told it what is committed. By then, n1's own entry 2 had been replaced."
 
 
 @Rule(
     "F2.State.4",
     "§5.3, §5.4",
     "commit_index is the highest index that the server knows to be committed. It starts at 0 and only increases.",
-    why="An entry on disk may never have reached a majority, and another leader may have replaced it since.",
+    why="A restarted server can't treat the entries on its disk as committed. They may never have reached a majority, "
+    "and another leader may have replaced them since.",
     function="raft_threads.state.State",
     replaces="raft_threads.state.State.__post_init__",
     schedule=an_old_leader_restarts,
@@ -129,7 +132,7 @@ def treat_the_log_as_committed(self: State, servers: Iterable[str]) -> None:
 
 @schedule(LINEARIZABILITY)
 def a_server_restarts_and_leads(cluster: DirectedCluster) -> str:
-    """A client sets x. n1 has applied that, restarts, is elected, and answers a read of x."""
+    """A client sets x to 1. n1 applies that write, restarts, is elected again, and answers a read of x."""
     cluster.elect("n1")
     cluster.put("x", "1")
     cluster.crash("n1")
@@ -144,7 +147,7 @@ def a_server_restarts_and_leads(cluster: DirectedCluster) -> str:
     "§5.3, §5.5",
     "last_applied is the highest index that the server has applied to its state machine. It starts at 0 and only "
     "increases.",
-    why="The state machine is in memory. After a restart it is empty, and needs every committed command again.",
+    why="The state machine lives in memory. After a restart it is empty, so it needs every committed command again.",
     function="raft_threads.replication.record_applied",
     replaces="raft_threads.state.State.__post_init__",
     schedule=a_server_restarts_and_leads,
@@ -158,12 +161,13 @@ def treat_the_log_as_applied(self: State, servers: Iterable[str]) -> None:
 @Rule(
     "F2.State.6",
     "§5.3",
-    "next_index is, for each server, the index of the next entry to send to it. A new leader sets it to its own last "
+    "For each server, next_index is the index of the next entry to send to it. A new leader sets it to its own last "
     "index + 1.",
-    why="Most logs match the leader's, so this sends the least. Where a log differs, the leader backs up.",
+    why="Most logs match the leader's, so this guess sends the fewest entries. If it is wrong for a follower, the "
+    "leader moves that next_index back.",
     function="raft_threads.election.become_leader",
-    unseen="Any index in the log works: followers skip entries that they have, and the leader backs up where a log "
-    "differs. Only the amount of data changes.",
+    unseen="Any index in the log works, because followers skip entries that they have, and the leader backs up "
+    "where a log differs. Only the amount of data sent changes.",
 )
 def send_everything(state: State) -> None:
     """A new leader sets next_index to the start of its log, and sends all of it to every server."""
@@ -173,21 +177,22 @@ def send_everything(state: State) -> None:
 
 @schedule(LEADER_COMPLETENESS)
 def a_new_leader_is_cut_off_at_once(cluster: DirectedCluster) -> str:
-    """n1 is elected, and cut off before its first entry reaches another server. Then n2 is elected."""
+    """n1 is elected, but is partitioned off before its first entry reaches another server. Then n2 is elected."""
     cluster.hold("n1", "n2", "n3", kind=AppendEntries)
     cluster.elect("n1")
     cluster.run_for(0.01)
     cluster.isolate("n1")
     cluster.elect("n2")
-    return "n2 was elected without n1's entry. n1 had not committed it."
+    return "n2 was elected without n1's entry, which is harmless because n1 had not committed it."
 
 
 @Rule(
     "F2.State.7",
     "§5.3",
-    "match_index is, for each server, the highest index that the leader knows to be replicated there. A new leader "
-    "sets it to 0, and it only increases.",
-    why="next_index is a guess, and match_index is knowledge: the leader counts it to decide what is committed.",
+    "For each server, match_index is the highest index that the leader knows to be replicated there. A new leader sets "
+    "it to 0, and it only increases.",
+    why="The leader uses match_index to decide what is committed. So unlike next_index, it may contain only what "
+    "followers have confirmed, never a guess.",
     function="raft_threads.election.become_leader",
     schedule=a_new_leader_is_cut_off_at_once,
 )

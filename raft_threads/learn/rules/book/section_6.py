@@ -54,9 +54,10 @@ def two_majorities(cluster: DirectedCluster) -> str:
 @Rule(
     "S6.1",
     "Fig. 10, Fig. 11",
-    "Change the cluster from C_old to C_new in two steps, through C_old,new: joint consensus.",
-    why="Servers cannot all switch at the same moment. In one step, a majority of C_old and a majority of C_new could "
-    "each elect a leader.",
+    "Change from the old configuration C_old to the new one C_new in two steps, by way of the joint configuration "
+    "C_old,new (joint consensus).",
+    why="Servers can't all switch at the same moment. With a direct switch, a majority of C_old and a majority of "
+    "C_new could each elect a leader.",
     function="raft_threads.membership.begin_joint_consensus_if_caught_up",
     schedule=two_majorities,
 )
@@ -70,7 +71,7 @@ def switch_in_one_step(state: State) -> None:
 
 @schedule(LIVENESS, servers=("n1", "n2"), bootstrap=["n1"], timing=PAPER)
 def a_leader_is_replaced(cluster: DirectedCluster) -> str:
-    """n2 replaces n1, which is the whole cluster. Both are up and connected."""
+    """A membership change replaces n1, the only server, with n2. Both are up and connected."""
     cluster.wait_for_leader()
     cluster.begin_change("n2", via="n1")
     cluster.run_until(lambda: uses(cluster, "n2", "n2"), "n2 has C_new", 0.5)
@@ -81,7 +82,8 @@ def a_leader_is_replaced(cluster: DirectedCluster) -> str:
     "S6.2",
     "§6",
     "In joint consensus, replicate entries to all servers of both configurations.",
-    why="An entry is committed once a majority of each stores it. So the cluster serves clients during the change.",
+    why="An entry is committed only when a majority of each configuration stores it, and the cluster should keep "
+    "serving clients during the change.",
     function="raft_threads.state.State.peers",
     replaces="raft_threads.replication.append_entries_request",
     schedule=a_leader_is_replaced,
@@ -95,7 +97,7 @@ def replicate_to_old_servers_only(state: State, peer: str, max_entries: int, max
 
 @schedule(LIVENESS, servers=("n1", "n2"), bootstrap=["n1"])
 def only_an_old_server_can_lead(cluster: DirectedCluster) -> str:
-    """n2 replaces n1, which is the whole cluster. n1 restarts when no other server has C_old,new."""
+    """A membership change replaces n1, the only server, with n2. n1 restarts before n2 has received C_old,new."""
     cluster.elect("n1")
     cluster.hold("n1", "n2", entry=2)
     cluster.begin_change("n2", via="n1")
@@ -113,7 +115,8 @@ def only_an_old_server_can_lead(cluster: DirectedCluster) -> str:
     "S6.3",
     "§6",
     "In joint consensus, a server of either configuration may become leader.",
-    why="The servers whose logs are up-to-date may all be in the same configuration.",
+    why="Otherwise there might be no leader at all, because the servers with up-to-date logs may all belong to one "
+    "configuration.",
     function="raft_threads.membership.may_start_election",
     schedule=only_an_old_server_can_lead,
 )
@@ -149,9 +152,9 @@ def restart_two_of_five(cluster: DirectedCluster) -> str:
 
 @schedule(LEADER_COMPLETENESS, servers=FIVE, bootstrap=THREE)
 def two_old_servers_restart(cluster: DirectedCluster) -> str:
-    """n4 and n5 have been added to n1, n2 and n3. n1 and n2 restart, cut off from the others.
+    """n4 and n5 have been added to n1, n2 and n3. n1 and n2 restart, partitioned off from the others.
 
-    Those commit an entry. n1 starts an election.
+    n3, n4 and n5 commit an entry. Then n1 starts an election.
     """
     cluster.begin("n3")
     cluster.change_members(*FIVE)
@@ -163,7 +166,7 @@ def two_old_servers_restart(cluster: DirectedCluster) -> str:
     "S6.5",
     "§6",
     "Store a configuration as an entry in the log, and replicate it like any other entry.",
-    why="This way, all servers get the configurations in the same order, and still have them after a crash.",
+    why="This way, all servers learn of the configurations in the same order, and still have them after a crash.",
     function="raft_threads.membership.append_configuration",
     schedule=two_old_servers_restart,
 )
@@ -179,7 +182,8 @@ def tell_no_server(state: State, configuration: Configuration) -> None:
     "S6.6",
     "§6",
     "Use the latest configuration in the log, whether it is committed or not.",
-    why="A server learns late what is committed. Until then it would use a configuration that others have left.",
+    why="A server learns only later that an entry is committed, and forgets it in a crash. If it waited, it could use "
+    "a configuration that the others have already left.",
     function="raft_threads.state.State.configuration",
     schedule=two_old_servers_restart,
 )
@@ -192,7 +196,7 @@ def use_what_is_committed(self: State) -> Configuration:
     "S6.7",
     "Fig. 11",
     "Create C_new once C_old,new is committed, and not earlier.",
-    why="From then on only a server with C_old,new can be elected, and C_old can no longer decide alone.",
+    why="From then on, only a server that has C_old,new can be elected, so C_old can no longer decide alone.",
     function="raft_threads.membership.leave_joint_consensus_if_committed",
     schedule=two_majorities,
 )
@@ -206,7 +210,7 @@ def leave_at_once(state: State) -> None:
 
 @schedule(LEADER_COMPLETENESS, servers=FIVE[:4], bootstrap=THREE)
 def a_new_server_stores_an_entry(cluster: DirectedCluster) -> str:
-    """n1's entry 2 reaches only n4, which catches up to be added to n1, n2 and n3. n1 and n4 are cut off."""
+    """n4 is catching up to join n1, n2 and n3. n1's entry 2 reaches only n4, and then both are partitioned off."""
     cluster.begin("n1")
     cluster.hold("n1", "n2", "n3", entry=2)
     cluster.propose(b"x", via="n1")
@@ -221,13 +225,15 @@ def a_new_server_stores_an_entry(cluster: DirectedCluster) -> str:
 @Rule(
     "S6.8",
     "§6, the first issue",
-    "New servers first join without a vote: the leader replicates to them, but does not count them for majorities.",
-    why="The others can elect a leader without them. So an entry that only they store can still be lost.",
+    "New servers first join as non-voting members: the leader replicates entries to them, but does not count them "
+    "toward majorities.",
+    why="The other servers can elect a leader without them, so an entry can still be lost if it reaches a majority "
+    "only with their help.",
     function="raft_threads.replication.index_stored_on_majority",
     schedule=a_new_server_stores_an_entry,
 )
 def count_new_servers(state: State) -> int:
-    """The leader counts new servers for majorities while they catch up."""
+    """The leader counts new servers toward majorities while they catch up."""
     stored = sorted(state.match_index.values(), reverse=True)
     return stored[len(state.configuration.members) // 2]
 
@@ -267,7 +273,8 @@ def begin_without_waiting(state: State) -> None:
     "S6.10",
     "§6, the second issue",
     "A leader that is not in C_new steps down once C_new is committed, and not earlier.",
-    why="Only then can the servers of C_new elect a leader without it.",
+    why="From then on, the servers of C_new can elect a leader among themselves. Before that, the old leader may be "
+    "the only server that has C_new.",
     function="raft_threads.membership.step_down_if_removed",
     schedule=a_leader_is_replaced,
 )
@@ -280,7 +287,7 @@ def step_down_early(state: State) -> None:
 
 @schedule(LEADER_COMPLETENESS, servers=FIVE[:4], bootstrap=THREE)
 def a_removed_leader_commits(cluster: DirectedCluster) -> str:
-    """n4 replaces n1, which leads. Its entry 4, after C_new, reaches only n2. n3 and n4 continue without them."""
+    """n4 replaces the leader n1. Entry 4, which follows C_new, reaches only n2. Then n3 and n4 elect a leader."""
     cluster.begin("n1")
     cluster.hold("n1", "n2", entry=3)
     for follower in ("n3", "n4"):
@@ -299,8 +306,9 @@ def a_removed_leader_commits(cluster: DirectedCluster) -> str:
 @Rule(
     "S6.11",
     "§6, the second issue",
-    "While a leader that is not in C_new commits C_new, it does not count itself for majorities.",
-    why="A majority consists of servers of the configuration.",
+    "While a leader that is not in C_new is committing C_new, it does not count itself toward majorities.",
+    why="The next leader is elected by servers of C_new alone, so a copy on the departing leader does not protect an "
+    "entry.",
     function="raft_threads.configuration.Configuration.reached_by_majority",
     replaces="raft_threads.replication.index_stored_on_majority",
     schedule=a_removed_leader_commits,
@@ -315,13 +323,13 @@ def count_the_leader(state: State) -> int:
 
 @schedule(LIVENESS, servers=FIVE[:4], timing=PAPER)
 def a_server_does_not_know_that_it_was_removed(cluster: DirectedCluster) -> str:
-    """A server is cut off while it is removed. When it is back, it gets no heartbeats, and starts elections."""
+    """A server is removed while it is partitioned off. After that it gets no heartbeats, so it starts elections."""
     leader = cluster.wait_for_leader()
     removed = next(server for server in cluster.servers if server != leader)
     cluster.isolate(removed)
     cluster.change_members(*(server for server in cluster.servers if server != removed))
     cluster.heal()
-    cluster.must_keep_leading(leader, f"all servers but {removed}, which was removed, hear from it")
+    cluster.must_keep_leading(leader, f"every server except the removed {removed} hears from it")
     return f"The other servers ignored {removed}, and {leader} remained leader."
 
 
@@ -329,7 +337,8 @@ def a_server_does_not_know_that_it_was_removed(cluster: DirectedCluster) -> str:
     "S6.12",
     "§6, the third issue",
     "Ignore a RequestVote that arrives within the minimum election timeout of hearing from a current leader.",
-    why="A removed server gets no heartbeats, and starts elections again and again. Each would depose the leader.",
+    why="A removed server gets no heartbeats, so it keeps starting elections. Each one has a newer term, which would "
+    "depose the leader.",
     function="raft_threads.membership.disregards",
     schedule=a_server_does_not_know_that_it_was_removed,
 )

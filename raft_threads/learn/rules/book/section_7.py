@@ -36,7 +36,7 @@ _work = SnapshotThread.work
 
 @schedule(STATE_MACHINE_SAFETY, seeds=20, servers=("n1", "n2"))
 def a_snapshot_amid_commands(cluster: DirectedCluster) -> str:
-    """A client increments a counter. n1 takes a snapshot when that is committed, but not applied yet, and restarts.
+    """A client increments a counter. n1 takes a snapshot between committing and applying that, and restarts.
 
     Then a client increments the counter again.
     """
@@ -58,7 +58,8 @@ def a_snapshot_amid_commands(cluster: DirectedCluster) -> str:
     "S7.1",
     "Fig. 12",
     "Each server takes its own snapshots. A snapshot covers the entries that the server has applied, and no others.",
-    why="Entries that are not committed can still be replaced. The state machine has only those that are applied.",
+    why="A snapshot is a copy of the state machine, which reflects only applied entries. If it claimed more, those "
+    "entries would be skipped after a restart.",
     function="raft_threads.compaction.snapshot_metadata",
     schedule=a_snapshot_amid_commands,
 )
@@ -69,7 +70,7 @@ def claim_what_is_committed(state: State) -> SnapshotMetadata:
 
 @schedule(LEADER_COMPLETENESS)
 def a_server_compacts_its_log_alone(cluster: DirectedCluster) -> str:
-    """n3 is cut off, starts elections without success, and takes a snapshot. n1 and n2 commit an entry.
+    """n3 is partitioned off, starts elections without success, and takes a snapshot. n1 and n2 commit an entry.
 
     Then n3 starts an election, and n2 compares the logs.
     """
@@ -97,7 +98,8 @@ def discard_without_comparing(self: Log, start: SnapshotMetadata) -> None:
     "S7.2",
     "Fig. 12, §5.3",
     "A snapshot includes the index and the term of the last entry that it replaces.",
-    why="The consistency check needs them for the next entry, and so do voters if the log has no other entries.",
+    why="The consistency check for the next entry needs both. So does the comparison of logs in an election, if no "
+    "entry follows the snapshot.",
     function="raft_threads.log.Log.position_of",
     replaces="raft_threads.compaction.snapshot_metadata",
     also={"raft_threads.log.Log.discard_up_to": discard_without_comparing},
@@ -110,9 +112,9 @@ def use_the_current_term(state: State) -> SnapshotMetadata:
 
 @schedule(LEADER_COMPLETENESS, servers=FIVE, bootstrap=THREE)
 def two_old_servers_restart_from_snapshots(cluster: DirectedCluster) -> str:
-    """n4 and n5 have been added to n1, n2 and n3. n1 and n2 take snapshots, and restart, cut off from the others.
+    """n4 and n5 have been added to n1, n2 and n3. n1 and n2 take snapshots, and restart in a partition of their own.
 
-    Those commit an entry. n1 starts an election.
+    n3, n4 and n5 commit an entry. Then n1 starts an election.
     """
     cluster.begin("n3")
     cluster.change_members(*FIVE)
@@ -125,8 +127,9 @@ def two_old_servers_restart_from_snapshots(cluster: DirectedCluster) -> str:
 @Rule(
     "S7.3",
     "Fig. 12, §6",
-    "A snapshot includes the latest configuration up to its last entry.",
-    why="The snapshot replaces the entry that had it, and a server must know what a majority is.",
+    "A snapshot includes the latest configuration as of its last entry.",
+    why="The entry that contained the configuration is discarded, but the server must still know which servers make a "
+    "majority.",
     function="raft_threads.log.Log.configuration_at",
     replaces="raft_threads.compaction.snapshot_metadata",
     schedule=two_old_servers_restart_from_snapshots,
@@ -139,7 +142,7 @@ def include_the_first_configuration(state: State) -> SnapshotMetadata:
 
 @schedule(PERSISTENCE)
 def a_server_crashes_while_it_writes(cluster: DirectedCluster) -> str:
-    """n1 and n2 commit an entry. n2 crashes while it writes a snapshot, and starts again."""
+    """n1 and n2 commit an entry. n2 crashes while it writes a snapshot, and restarts."""
     cluster.connect_only("n1", "n2")
     cluster.elect("n1")
     cluster.reach("n2", last_applied=1)
@@ -151,15 +154,15 @@ def a_server_crashes_while_it_writes(cluster: DirectedCluster) -> str:
     try:
         cluster.start_again("n2")
     except StorageError as error:
-        raise InvariantViolation(PERSISTENCE, "n2 has lost the entry, and refuses to start") from error
+        raise InvariantViolation(PERSISTENCE, "n2 has lost the entry, and can't start") from error
     return "n2 still had the entry."
 
 
 @Rule(
     "S7.4",
     "Fig. 12",
-    "Discard what a snapshot replaces, entries and an older snapshot, only once it is complete and on disk.",
-    why="After a crash, the disk must have one or the other.",
+    "Discard the entries and the older snapshot that a new snapshot replaces only after it is completely on disk.",
+    why="Otherwise a crash during the write would leave the server with neither the entries nor the snapshot.",
     function="raft_threads.server.snapshot_thread.SnapshotThread.work",
     schedule=a_server_crashes_while_it_writes,
 )
@@ -175,7 +178,8 @@ def discard_first(self: SnapshotThread) -> None:
     "S7.5",
     "Fig. 13",
     "If the leader has discarded the next entry that a follower needs, it sends its snapshot instead.",
-    why="The follower can't apply later entries without the discarded ones. The snapshot includes their effect.",
+    why="The follower can't apply later entries without the discarded ones, and only the snapshot still contains their "
+    "effect.",
     function="raft_threads.compaction.needs_snapshot",
     schedule=n3_needs_the_snapshot,
 )
@@ -188,7 +192,7 @@ def send_what_is_left(state: State, peer: str) -> bool:
 
 @schedule(LIVENESS, options=Options(snapshot_threshold=1000))
 def disks_are_small(cluster: DirectedCluster) -> str:
-    """A client sets x to 200 bytes, again and again. A disk has room for 2000 bytes: the log and the snapshot."""
+    """A client sets x to 200 bytes, again and again. Each disk has room for 2000 bytes of log and snapshot."""
     cluster.elect("n1")
     for times in range(20):
         try:
@@ -216,13 +220,15 @@ def never_compact(state: State, threshold: int) -> bool:
 @Rule(
     "S7.7",
     "§7",
-    "Apply new commands while a snapshot is written. They must not change what is written: use copy-on-write.",
-    why="Writing a snapshot takes time, and must not delay clients.",
+    "Keep applying commands while a snapshot is being written, and use copy-on-write so that they don't change the "
+    "snapshot.",
+    why="Writing a snapshot takes time, and clients should not have to wait for it. But a later command that got into "
+    "the snapshot would be applied twice after a restart.",
     function="raft_threads.state_machine.KeyValueStore.capture",
     schedule=a_snapshot_amid_commands,
 )
 def write_the_present_state(self: KeyValueStore) -> Iterator[bytes]:
-    """A snapshot has the state at the time of writing, with later commands."""
+    """A snapshot contains the state at the time of writing, including commands after its last entry."""
     return LazyRecords(_present_records(self))
 
 

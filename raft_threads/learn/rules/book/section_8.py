@@ -32,16 +32,17 @@ _command = ClientSession.command
 @Rule(
     "S8.1",
     "§8, §5.1",
-    "Clients send their requests to the leader. To find it, a client begins with a randomly chosen server.",
-    why="A client does not know who leads. If all began with the same server, that one would have the most work.",
+    "Clients send their requests to the leader. To find it, a client starts with a randomly chosen server.",
+    why="A new client does not know the leader. If all clients started with the same server, that server would have to "
+    "redirect them all.",
     function="raft_threads.server.client.leader_connections.LeaderConnections",
     replaces="raft_threads.server.client.leader_connections.LeaderConnections.__init__",
-    unseen="Any server can name the leader. The first one merely has more work.",
+    unseen="Any server can redirect a client to the leader, so the first server merely has more work.",
 )
 def begin_with_the_first(
     self: LeaderConnections, servers: Iterable[Address], connect: Connect, runtime: Runtime
 ) -> None:
-    """All clients begin with the first server."""
+    """All clients start with the first server."""
     _init(self, servers, connect, runtime)
     self._position = 0
 
@@ -54,13 +55,13 @@ def a_follower_is_asked(cluster: DirectedCluster) -> str:
         cluster.execute(state_machine.put_command("x", "1"), via="n2", timeout=0.01)
     cluster.put("x", "2", via="n1")
     cluster.wait_until_applied_everywhere()
-    return "n2 refused, and told the client that n1 leads."
+    return "n2 rejected the command, and told the client that n1 is the leader."
 
 
 @Rule(
     "S8.2",
     "§8, §5.1",
-    "A server that is not the leader rejects a client's request, and says who the leader is, as far as it knows.",
+    "A server that is not the leader rejects a client's request, and names the most recent leader that it knows.",
     why="Only the leader creates entries, and it is the first to know what is committed.",
     function="raft_threads.server.monitor.Monitor.refuse_unless_leader",
     schedule=a_follower_is_asked,
@@ -71,7 +72,7 @@ def accept_everything(self: Monitor) -> None:
 
 @schedule(LIVENESS)
 def the_leader_is_cut_off(cluster: DirectedCluster) -> str:
-    """A client sets x. Then n1 is cut off, n2 is elected, and the client sets x again."""
+    """A client sets x. Then n1 is partitioned off, n2 is elected, and the client sets x again."""
     cluster.begin("n1")
     with cluster.client(name="main", timeout=4.0) as client:
         client.put("x", "1")
@@ -87,7 +88,8 @@ def the_leader_is_cut_off(cluster: DirectedCluster) -> str:
 @Rule(
     "S8.3",
     "§8",
-    "If a request times out, the client tries other servers: in the paper at random, in ours one after the other.",
+    "If a request times out, the client tries other servers. The paper picks them at random, and our client takes them "
+    "in turn.",
     why="The leader may have crashed, and the others may have elected a new one.",
     function="raft_threads.server.client.leader_connections.LeaderConnections.did_not_lead",
     schedule=the_leader_is_cut_off,
@@ -98,7 +100,7 @@ def stay_with_the_server(self: LeaderConnections, address: Address, connection: 
 
 @schedule(LINEARIZABILITY)
 def a_reply_is_lost(cluster: DirectedCluster) -> str:
-    """A client appends a to x. The reply is lost, and the client sends the command again. Then it reads x."""
+    """A client appends "a" to x. The reply is lost, so the client sends the command again. Then it reads x."""
     cluster.begin("n1")
     with cluster.client(name="main") as client:
         client.put("y", "1")
@@ -112,7 +114,7 @@ def a_reply_is_lost(cluster: DirectedCluster) -> str:
     "S8.4",
     "§8, Diss. §6.3",
     "A client gives each command a unique serial number.",
-    why="The number shows whether a command is new, or sent again.",
+    why="The number lets the servers tell a new command from a retry of an earlier one.",
     function="raft_threads.server.client.session.ClientSession.command",
     schedule=a_reply_is_lost,
 )
@@ -125,8 +127,8 @@ def use_one_number(self: ClientSession, deadline: Deadline) -> AbstractContextMa
 @Rule(
     "S8.5",
     "§8, Diss. §6.3",
-    "If a command was executed before, give the same answer again, and don't execute it twice.",
-    why="A reply can be lost, and the leader can crash before it replies. Then the client sends the command again.",
+    "If a command was already executed, return the same answer without executing it again.",
+    why="A reply can be lost, or the leader can crash before it replies. The client then sends the same command again.",
     function="raft_threads.sessions.remembered_reply",
     schedule=a_reply_is_lost,
 )
@@ -150,9 +152,10 @@ def is_answered(cluster: DirectedCluster, asked: Exchange) -> bool:
 
 @schedule(LINEARIZABILITY)
 def a_new_leader_is_asked(cluster: DirectedCluster) -> str:
-    """A client sets x. n1 is cut off before the others learn that this is committed. n2 is elected, and is asked for x.
+    """A client sets x. n1 is partitioned off before the others learn that the write is committed.
 
-    n2's first message to n3 is lost. So n2 has not committed an entry of its own term yet.
+    n2 is elected, and a client asks it for x. n2's first message to n3 is lost, so n2 has not yet committed an entry of
+    its own term.
     """
     cluster.elect("n1")
     cluster.put("x", "1", via="n1")
@@ -164,7 +167,7 @@ def a_new_leader_is_asked(cluster: DirectedCluster) -> str:
     cluster.run_for(0.01)
     cluster.let_pass("n2", "n3")
     if not is_answered(cluster, asked):
-        raise InvariantViolation(LIVENESS, "n2 leads a majority, and does not answer")
+        raise InvariantViolation(LIVENESS, "n2 leads and can reach a majority, but does not answer")
     return "n2 waited until its own first entry was committed, and answered 1."
 
 
@@ -172,7 +175,8 @@ def a_new_leader_is_asked(cluster: DirectedCluster) -> str:
     "S8.6",
     "§8, Diss. §6.4",
     "Before it answers reads, a new leader must commit an entry of its own term.",
-    why="It has all committed entries, but may not know which ones are committed. After its own first entry, it does.",
+    why="A new leader has all committed entries, but may not know which ones they are. Committing an entry of its own "
+    "term commits all earlier ones, so then it knows.",
     function="raft_threads.reads.read_index",
     schedule=a_new_leader_is_asked,
 )
@@ -189,14 +193,15 @@ def no_client_writes(cluster: DirectedCluster) -> str:
     cluster.elect("n2")
     if not is_answered(cluster, ask_for_x(cluster, "n2")):
         raise InvariantViolation(LIVENESS, "n2 leads, and does not answer a read within 1 s")
-    return "n2 committed its blank entry, and answered the read."
+    return "n2 committed its no-op entry, and answered the read."
 
 
 @Rule(
     "S8.7",
     "§8, §5.4.2",
     "A leader commits a blank no-op entry at the start of its term.",
-    why="This also commits what earlier leaders left behind. The leader need not wait until a client writes something.",
+    why="Committing the no-op also commits the entries of earlier terms, so reads need not wait until some client "
+    "writes.",
     function="raft_threads.election.append_no_op",
     schedule=no_client_writes,
 )
@@ -206,21 +211,21 @@ def append_nothing(state: State) -> None:
 
 @schedule(LINEARIZABILITY)
 def a_deposed_leader_is_asked(cluster: DirectedCluster) -> str:
-    """n1 is cut off, n2 is elected, and a client sets x there. n1 still thinks that it leads, and is asked for x."""
+    """n1 is partitioned off, and a client sets x through the new leader n2. Then a client asks n1 for x."""
     cluster.begin("n1")
     cluster.isolate("n1")
     cluster.elect("n2")
     cluster.put("x", "1", via="n2")
     if is_answered(cluster, ask_for_x(cluster, "n1")):
         raise InvariantViolation(LINEARIZABILITY, "n1 answered without a majority")
-    return "n1 did not answer: no majority confirmed that it leads."
+    return "n1 did not answer, because no majority confirmed that it is still the leader."
 
 
 @Rule(
     "S8.8",
     "§8, Diss. §6.4",
     "Before it answers a read, a leader exchanges heartbeats with a majority.",
-    why="It may have been deposed without knowing it, and then its data may be old.",
+    why="A newer leader may have been elected without its knowledge, and then its data could be stale.",
     function="raft_threads.reads.leadership_is_confirmed",
     schedule=a_deposed_leader_is_asked,
 )
