@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import threading
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Callable, Optional
 
 from raft_threads.configuration import Configuration
-from raft_threads.server.member_changes import CHANGE_UNDER_WAY, format_members, new_members
+from raft_threads.server.member_changes import format_members, new_members
 from raft_threads.server.network.addresses import Address
 from raft_threads.server.network.client_messages import (
     MACHINE_FAILED,
@@ -20,7 +19,6 @@ from raft_threads.server.network.client_messages import (
     MembersReply,
     MembersRequest,
     NoResult,
-    NotExecuted,
     NotLeader,
     OutcomeUnknown,
     Progress,
@@ -34,6 +32,7 @@ from raft_threads.server.network.client_messages import (
     TakeSnapshot,
     TransferLeadership,
 )
+from raft_threads.server.network.client_presence import CLIENT_HAS_LEFT
 from raft_threads.server.network.peer_addresses import PeerAddresses
 from raft_threads.server.network.transport import RequestRefused
 from raft_threads.server.network.wire import MAX_RESULT_BYTES, Message, result_fits
@@ -51,9 +50,6 @@ class ClientService:
         self._node = node
         self._addresses = addresses
         self._peers = peers
-        # Held during a membership change. Otherwise two changes could begin with the same configuration, and the second
-        # would undo the first. No thread waits for it.
-        self._changing = threading.Lock()
         self._answers: dict[type[Any], Callable[[Any], Message]] = {
             StatusRequest: lambda request: node.status(),
             Command: self._execute,
@@ -122,16 +118,11 @@ class ClientService:
     def _change_members(self, request: ChangeMembers) -> Message:
         """Change the cluster's members, and return them (§6)."""
         self._node.refuse_unless_leader()
-        if not self._changing.acquire(blocking=False):
-            raise NotExecuted(CHANGE_UNDER_WAY)
-        try:
-            configuration = self._node.members()
-            if self._peers is not None and request.change is not Change.SET:
-                configuration = replace(configuration, members=self._peers.renew(configuration.members))
-            members = new_members(request, configuration)
-            return self._members(self._node.change_members(members, request.timeout))
-        finally:
-            self._changing.release()
+        configuration = based_on = self._node.members()
+        if self._peers is not None and request.change is not Change.SET:
+            configuration = replace(configuration, members=self._peers.renew(configuration.members))
+        members = new_members(request, configuration)
+        return self._members(self._node.change_members(members, request.timeout, based_on, CLIENT_HAS_LEFT.get()))
 
     def _transfer(self, request: TransferLeadership) -> Message:
         """Hand leadership over (Diss. §3.10)."""

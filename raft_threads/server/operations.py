@@ -6,7 +6,7 @@ end. `Node` documents what they return and raise.
 
 from __future__ import annotations
 
-from typing import Optional
+from typing import Callable, Optional
 
 from raft_threads import compaction, extensions, membership
 from raft_threads.configuration import Configuration, Members
@@ -14,6 +14,7 @@ from raft_threads.extensions import TransferRefused
 from raft_threads.log import SnapshotMetadata
 from raft_threads.membership import ChangeRefused
 from raft_threads.server.events.events import TransferBegan, TransferGivenUp
+from raft_threads.server.member_changes import CHANGE_UNDER_WAY
 from raft_threads.server.monitor import Monitor
 from raft_threads.server.network.client_messages import NotExecuted, OutcomeUnknown
 from raft_threads.server.network.transport import REFUSED_US
@@ -21,36 +22,68 @@ from raft_threads.server.waiting_clients import WakeUp
 
 # After how many seconds to give up a membership change if a new server refuses us (§6). A silent one may be starting.
 PATIENCE_WITH_LEARNERS = 5.0
+# How often to check whether the operator still waits for a membership change (seconds).
+CHECK_CLIENT_EVERY = 0.2
 
 
-def change_members(monitor: Monitor, new_members: Members, timeout: float) -> Configuration:
+def change_members(
+    monitor: Monitor,
+    new_members: Members,
+    timeout: float,
+    based_on: Optional[Configuration] = None,
+    client_has_left: Optional[Callable[[], bool]] = None,
+) -> Configuration:
     """Change the cluster's members (§6). Call this without the lock."""
     state = monitor.state
     with monitor.lock:
         monitor.refuse_unless_leader()
+        if based_on not in (None, state.configuration):
+            raise NotExecuted(CHANGE_UNDER_WAY)  # this change would undo the other one
+        _give_up_if_never_answered(monitor, "another change has arrived")
         try:
             membership.begin_change(state, new_members, monitor.now())
         except ChangeRefused as refusal:
             raise NotExecuted(str(refusal)) from refusal
         waiting = monitor.waiting.change = WakeUp(monitor.runtime)
         monitor.react()
-    _wait_for_change(monitor, waiting, monitor.now() + timeout)
+    _wait_for_change(monitor, waiting, timeout, client_has_left)
     with monitor.lock:
         return state.configuration
 
 
-def _wait_for_change(monitor: Monitor, waiting: WakeUp, deadline: float) -> None:
+def _wait_for_change(
+    monitor: Monitor, waiting: WakeUp, timeout: float, client_has_left: Optional[Callable[[], bool]]
+) -> None:
     """Wait until a change is complete; give it up if new servers don't catch up. Call this without the lock."""
-    while waiting.wait(min(PATIENCE_WITH_LEARNERS, deadline - monitor.now())) is None:
+    deadline, patience_ends = monitor.now() + timeout, monitor.now() + PATIENCE_WITH_LEARNERS
+    interval = PATIENCE_WITH_LEARNERS if client_has_left is None else CHECK_CLIENT_EVERY
+    while waiting.wait(min(interval, deadline - monitor.now())) is None:
+        has_left = client_has_left is not None and client_has_left()
         with monitor.lock:
+            if monitor.waiting.change is not waiting:
+                continue  # the outcome has just arrived
             time_is_up = monitor.now() >= deadline
-            catching_up = monitor.state.catch_up is not None and monitor.waiting.change is waiting
             lacking = _what_learners_lack(monitor)
-            if catching_up and (time_is_up or REFUSED_US in lacking):
+            is_rejected = REFUSED_US in lacking and monitor.now() >= patience_ends
+            if monitor.state.catch_up is not None and (time_is_up or is_rejected):
                 monitor.give_up_change(f"the cluster has not changed: {lacking}")
-            elif time_is_up and monitor.waiting.change is waiting:
+            elif time_is_up:
                 monitor.waiting.change = None
                 raise OutcomeUnknown("the change has begun, but is not complete yet; see `members list`")
+            elif has_left:
+                _give_up_if_never_answered(monitor, "the client has left")
+
+
+def _give_up_if_never_answered(monitor: Monitor, occasion: str) -> None:
+    """Give up the present change if one of its new servers has never answered. Call this with the lock held.
+
+    Its address may be a typo, which must not block the corrected command. No log has the change yet, so this is safe.
+    """
+    state = monitor.state
+    learners = () if state.catch_up is None else state.catch_up.learners
+    silent = [member.id for member in learners if member.id not in state.reads.answered]  # any answer is noted there
+    if silent:
+        monitor.give_up_change(f"the cluster has not changed: no answer from {', '.join(silent)}, and {occasion}")
 
 
 def _what_learners_lack(monitor: Monitor) -> str:

@@ -5,8 +5,11 @@ from __future__ import annotations
 import pytest
 from simulated import SimulatedRuns
 
+from raft_threads.configuration import Member
 from raft_threads.learn.simulation.cluster import SimulatedCluster
-from raft_threads.server.network.client_messages import NotLeader
+from raft_threads.server.client_service import ClientService
+from raft_threads.server.member_changes import CHANGE_UNDER_WAY
+from raft_threads.server.network.client_messages import Change, ChangeMembers, NotExecuted, NotLeader, Outcome, Refusal
 from raft_threads.server.options import Options
 from raft_threads.state import Role
 
@@ -80,3 +83,44 @@ def test_all_servers_that_joined_can_be_elected_when_all_restart_at_once(simulat
     best = max(("n2", "n3"), key=lambda server: cluster.state(server).log.last_index)
     cluster.elect(best)
     assert cluster.state(best).role is Role.LEADER and cluster.read("x", best) == "1"
+
+
+def test_a_change_whose_new_server_has_never_answered_gives_way_to_the_next_one(simulated: SimulatedRuns) -> None:
+    """The first address was a typo. Its operator learns that nothing has changed."""
+    cluster = simulated(3, bootstrap=["n1"])
+    cluster.elect("n1")
+    cluster.crash("n3")
+    typo = cluster.begin(lambda: cluster.add("n3"))
+    cluster.run_for(1.0)
+    assert cluster.add("n2").servers == ("n1", "n2")
+    assert isinstance(typo.exception(), NotExecuted) and "no answer from n3" in str(typo.exception())
+
+
+def test_a_change_whose_new_server_has_answered_stays_even_if_its_client_leaves(simulated: SimulatedRuns) -> None:
+    """§6: One change at a time. A server that has begun to catch up may only be slow."""
+    cluster = simulated(3, bootstrap=["n1"], options=Options(max_entries_per_message=1))
+    cluster.elect("n1")
+    for number in range(5):
+        cluster.put("x", str(number))
+    members = tuple(Member(server, cluster.address_of(server)) for server in ("n1", "n2"))
+    first = cluster.begin(lambda: cluster.node("n1").change_members(members, 60.0, client_has_left=lambda: True))
+    cluster.run_until(lambda: cluster.state("n1").match_index.get("n2"), "n2 has answered")
+    cluster.isolate("n2")
+    cluster.run_for(1.0)
+    with pytest.raises(NotExecuted, match="another membership change"):
+        cluster.add("n3")
+    cluster.heal()
+    assert first.result().servers == ("n1", "n2")
+
+
+def test_a_change_that_was_worked_out_from_an_old_configuration_is_rejected(simulated: SimulatedRuns) -> None:
+    """§6: Two operators add a server each, at the same time. The second change would remove n2 again."""
+    cluster = simulated(3, bootstrap=["n1"])
+    cluster.elect("n1")
+    node = cluster.node("n1")
+    old = node.members()
+    cluster.add("n2")
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(node, "members", lambda: old)
+        answer = ClientService(node, {}).handle(ChangeMembers(Change.ADD, (f"n3={cluster.address_of('n3')}",), 1.0))
+    assert answer == Refusal(Outcome.FAILED, CHANGE_UNDER_WAY) and cluster.members() == ("n1", "n2")

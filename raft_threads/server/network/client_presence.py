@@ -1,0 +1,21 @@
+"""Tells the thread that answers a request whether the client still waits for the answer."""
+
+from __future__ import annotations
+
+import socket
+from contextvars import ContextVar
+from typing import Callable, Optional
+
+from raft_threads.server.system.platforms import watch_input
+
+# Each connection has a thread of its own, and so its own value here. It is None where a request came without a socket.
+CLIENT_HAS_LEFT: ContextVar[Optional[Callable[[], bool]]] = ContextVar("client_has_left", default=None)
+
+
+def has_ended(connection: socket.socket) -> bool:
+    """Return whether the other side has closed `connection`. Don't wait, and don't consume its input."""
+    try:
+        # An SSLSocket can't peek, but the end of a connection is not encrypted.
+        return bool(watch_input(connection)()) and not socket.socket.recv(connection, 1, socket.MSG_PEEK)
+    except OSError:
+        return True
