@@ -1,5 +1,6 @@
 """A failed test ends with its servers, its rule and the commands to try. The run names the rule to look at first."""
 
+import os
 import subprocess
 import sys
 
@@ -23,7 +24,7 @@ def test_a_failed_test_teaches_its_rule(tmp_path):
         [sys.executable, "-m", "pytest", "-q", "-p", "broken", "-p", "no:cacheprovider"]
         + ["tests/paper/test_section_5_4_2_committing_from_previous_terms.py"],
         cwd=ROOT,
-        env={"PYTHONPATH": f"{ROOT}:{tmp_path}"},
+        env={**os.environ, "PYTHONPATH": f"{ROOT}:{tmp_path}"},
         capture_output=True,
         text=True,
     )
