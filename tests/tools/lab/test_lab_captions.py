@@ -94,7 +94,7 @@ CLAIMS = {
         Entry 2 (x=2) is on three of five servers | dashed 2/2 @ S1 S2 S3; x=2 → …
         S1 must not commit it. The entry dates from term 2 | entry 2: 3 of 5, but from term 2 @ S1
         S5 holds one from term 3, so S5 could | dashed 2/3 @ S5
-        S1's state machine is empty because S1 has restarted | empty @ S1; state machine @ S1 S2 S3 S4
+        S1's state machine is empty because S1 has restarted | empty @ S1; state machine @ S1
 
         (d) S1 crashed before it could replicate entry 3; S5 leads term 5 | 2 entries @ all; leader of term 5 @ S5
         S2, S3 and S4 voted for S5, because its last entry (term 3) | follower of term 5 @ S1 S2 S3 S4
