@@ -25,6 +25,11 @@ class Command(NamedTuple):
     function: str
     one_of_several: str = ""
 
+    @property
+    def adds_parser(self) -> bool:
+        """False, for programs of earlier releases that ask: every function takes the arguments itself."""
+        return False
+
     def resolve(self) -> Callable[..., int]:
         """Load the function, and return it."""
         return cast("Callable[..., int]", pkgutil.resolve_name(f"raft_threads.{self.function}"))

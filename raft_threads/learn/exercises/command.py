@@ -22,7 +22,6 @@ from raft_threads.learn.exercises.exercise import (
 from raft_threads.learn.exercises.rule_or_module.run_tests import check
 from raft_threads.learn.exercises.rule_or_module.scratch_copy import exercise_in, make_scratch, refuse_unless_project
 from raft_threads.learn.exercises.section_5 import command as section_5
-from raft_threads.learn.rules.find_pytest import PytestMissing
 from raft_threads.server.system.platforms import COMPARE, to_type
 from raft_threads.server.system.streams import complaint_about
 
@@ -65,7 +64,7 @@ def main(argv: Sequence[str]) -> int:
             return check_copy(arguments.where or Path(), arguments.expected)
         begin(arguments.what, arguments.where)
         return DONE
-    except (ExerciseError, PytestMissing) as error:
+    except ExerciseError as error:
         complaint = str(error)
     except OSError as error:
         complaint = complaint_about(error)

@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from raft_threads.cli.docstrings import syntax_tree
 from raft_threads.learn.rules import RULES, Rule, UnknownRule, rule_named, rules_asked_with
+from raft_threads.learn.rules.find_pytest import ExerciseError as ExerciseError
 from raft_threads.server.system.text_files import encoding_of
 
 PROJECT = Path(__file__).resolve().parents[3]
@@ -39,10 +40,6 @@ FORMER_NAMES = {
     "follow-leader-commit": "F2.AppendEntries.5",
     "apply": "F2.AllServers.1",
 }
-
-
-class ExerciseError(Exception):
-    """The command can't continue. The text says in one line why, and what to do."""
 
 
 class Exercise(NamedTuple):

@@ -11,7 +11,11 @@ from raft_threads.server.system.platforms import PYTHON_IN_VENV
 INSTALL = ("python3 -m venv .venv", ".venv/bin/python -m pip install -q pytest pytest-timeout")
 
 
-class PytestMissing(Exception):
+class ExerciseError(Exception):
+    """The command can't continue. The text says in one line why, and what to do."""
+
+
+class PytestMissing(ExerciseError):
     """No Python here has pytest. The text says how to install it."""
 
 
