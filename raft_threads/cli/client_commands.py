@@ -19,6 +19,7 @@ from raft_threads.server.client.client import Client, RefusedByStore
 from raft_threads.server.client.one_cluster import other_clusters
 from raft_threads.server.client.server_reports import ServerReport
 from raft_threads.server.network.client_messages import NotExecuted, OutcomeUnknown
+from raft_threads.server.system.running_time import CLOCK, RUNNING_TIME
 from raft_threads.server.system.signals import interruptible
 from raft_threads.server.system.streams import aligned, printable
 from raft_threads.state_machine import MAX_COUNTER, OPERATIONS
@@ -66,7 +67,8 @@ def add_command(
 def run_with_client(run: Run, arguments: argparse.Namespace) -> int:
     """Call `run` with a client of the cluster in `arguments`; return the exit code. Errors are one line."""
     name, key = arguments.cluster_name, arguments.key_file
-    with Client(arguments.cluster, cluster_name=name, key=key, timeout=arguments.timeout) as client:
+    client = Client(arguments.cluster, cluster_name=name, key=key, timeout=arguments.timeout, runtime=RUNNING_TIME)
+    with CLOCK.watching(), client:
         try:
             return interruptible(partial(run, client, arguments))
         except OutcomeUnknown as error:

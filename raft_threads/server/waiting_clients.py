@@ -10,6 +10,9 @@ from raft_threads.log import LogEntry
 from raft_threads.server.network.client_messages import NotExecuted, SessionExpired
 from raft_threads.server.system.runtime import Runtime
 
+# So little time may seem to be left after a whole timeout (seconds).
+ROUNDING = 0.001
+
 
 class WakeUp:
     """The outcome that one caller waits for.
@@ -23,6 +26,7 @@ class WakeUp:
         self._failure: Optional[Exception] = None
         self._outcome_known: Any = runtime.threading.Lock()
         self._outcome_known.acquire()
+        self._clock = runtime.time
 
     def succeed(self, result: bytes) -> None:
         """Wake the caller with a result. Call either this or `fail`, once."""
@@ -36,8 +40,12 @@ class WakeUp:
 
     def wait(self, timeout: float) -> Optional[bytes]:
         """Return the result, or None after `timeout` seconds. Raises the exception given to `fail`."""
-        if not self._outcome_known.acquire(timeout=max(0.0, timeout)):
-            return None
+        deadline = self._clock.monotonic() + timeout
+        while not self._outcome_known.acquire(timeout=max(0.0, timeout)):
+            # The lock's timeout also counts the time while this process was suspended, and our clock may not.
+            timeout = deadline - self._clock.monotonic()
+            if timeout < ROUNDING:
+                return None
         # The caller may wait again after a timeout.
         self._outcome_known.release()
         if self._failure is not None:

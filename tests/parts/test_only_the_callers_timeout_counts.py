@@ -129,7 +129,7 @@ def test_a_large_command_may_take_long_on_a_slow_link(tmp_path, short_limits):
 def test_an_answer_that_keeps_arriving_may_be_slow_until_the_callers_time_is_up(monkeypatch):
     """One byte arrives every second, on a clock of the test's own."""
     clock = SimpleNamespace(now=0.0)
-    monkeypatch.setattr(connection, "time", SimpleNamespace(monotonic=lambda: clock.now))
+    monkeypatch.setattr(connection, "CLOCK", SimpleNamespace(monotonic=lambda: clock.now))
 
     def receive(buffer):
         clock.now += 1

@@ -9,7 +9,6 @@ from __future__ import annotations
 import argparse
 import math
 import sys
-import time
 from contextlib import nullcontext
 from typing import Any
 
@@ -19,6 +18,7 @@ from raft_threads.learn.checks.histories import READ, BadHistory, Operation, is_
 from raft_threads.learn.checks.history_files import read_history
 from raft_threads.learn.checks.linearizability import Verdict, check, describe, name_of
 from raft_threads.server.events.sentences import counted
+from raft_threads.server.system.running_time import CLOCK
 from raft_threads.server.system.streams import printable
 from raft_threads.server.system.text_files import LineTooLong, whole_content
 
@@ -84,9 +84,11 @@ def check_file(arguments: argparse.Namespace) -> int:
         return NOT_A_HISTORY
     if arguments.ignore_failed_cas:
         operations = [operation for operation in operations if not is_failed_cas(operation)]
-    begun = time.monotonic()
-    verdict = check(operations, arguments.timeout)
-    print(f"{summary(verdict, operations)}; checked in {time.monotonic() - begun:.3f} s")
+    with CLOCK.watching():
+        begun = CLOCK.monotonic()
+        verdict = check(operations, arguments.timeout)
+        seconds = CLOCK.monotonic() - begun
+    print(f"{summary(verdict, operations)}; checked in {seconds:.3f} s")
     for window in verdict.windows:
         print("\n".join(describe(window, history.unit)))
     for note in notes(verdict):

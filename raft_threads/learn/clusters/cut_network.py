@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import threading
-import time
 from collections.abc import Iterable, Mapping
 from typing import Callable
 
 from raft_threads.messages import Reply, Request
 from raft_threads.server.events.environment import EnvironmentEvent, Link, LinksCut, LinksHealed, links_between
 from raft_threads.server.network.transport import HandleRequest, PeerDidNotAnswer, Transport
+from raft_threads.server.system.running_time import CLOCK
 
 
 class CutNetwork:
@@ -37,7 +37,7 @@ class CutNetwork:
         """Repair all links."""
         with self._guard:
             if self._cut:
-                self._note(LinksHealed(time.monotonic(), tuple(sorted(self._cut))))
+                self._note(LinksHealed(CLOCK.monotonic(), tuple(sorted(self._cut))))
             self._cut.clear()
 
     def cut_links(self, links: Iterable[Link]) -> None:
@@ -45,7 +45,7 @@ class CutNetwork:
         with self._guard:
             whole = tuple(link for link in links if link not in self._cut)
             if whole:
-                self._note(LinksCut(time.monotonic(), whole))
+                self._note(LinksCut(CLOCK.monotonic(), whole))
             self._cut.update(whole)
 
     def is_cut(self, sender: str, receiver: str) -> bool:

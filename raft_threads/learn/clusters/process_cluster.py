@@ -18,6 +18,7 @@ from raft_threads.server.network.addresses import Address, format_cluster
 from raft_threads.server.network.client_messages import ServerStatus
 from raft_threads.server.network.rpc_server import CannotListen
 from raft_threads.server.system.platforms import APART
+from raft_threads.server.system.running_time import CLOCK, RUNNING_TIME
 from raft_threads.server.system.signals import signals_held
 
 PACKAGE_PARENT = Path(__file__).resolve().parents[3]
@@ -86,7 +87,7 @@ class ServerProcess:
             return next((line for line in self.lines if re.search(pattern, line)), None)
 
         with self._log:
-            self._log.wait_for(lambda: matching() or self._ended, PATIENCE)
+            CLOCK.wait(lambda seconds: self._log.wait_for(lambda: matching() or self._ended, seconds), PATIENCE)
             return matching()
 
     def kill(self) -> None:
@@ -169,7 +170,7 @@ class ProcessCluster:
 
     def client(self) -> Client:
         """Return a new client of this cluster."""
-        return Client(self.addresses, cluster_name=self.name, timeout=PATIENCE)
+        return Client(self.addresses, cluster_name=self.name, timeout=PATIENCE, runtime=RUNNING_TIME)
 
     def leader(self) -> ServerStatus:
         """Wait for a leader; return its status. Raises NoResult."""

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import threading
-import time
 from typing import Any, Callable, Optional, TypeVar
 
 from raft_threads.server.events import events
 from raft_threads.server.events.events import Event, EventKinds
+from raft_threads.server.system.running_time import CLOCK
 
 E = TypeVar("E", bound=Event)
 # Every heartbeat has these.
@@ -83,7 +83,7 @@ class EventRecorder:
 
         Raises TimeoutError, which names `what`, after `timeout` seconds.
         """
-        deadline = time.monotonic() + timeout
+        deadline = CLOCK.monotonic() + timeout
         while True:
             seen = self.mark()
             if holds():
@@ -91,7 +91,7 @@ class EventRecorder:
             with self._lock:
                 # `holds` is called without our lock: a node that reports an event holds its own lock.
                 while len(self._events) == seen:
-                    remaining = deadline - time.monotonic()
+                    remaining = deadline - CLOCK.monotonic()
                     if remaining <= 0:
                         raise TimeoutError(f"not within {timeout:g} s: {what}")
                     self._grew.wait(remaining)

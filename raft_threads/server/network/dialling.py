@@ -9,12 +9,12 @@ import selectors
 import socket
 import struct
 import threading
-import time
 from concurrent.futures import Future
 from concurrent.futures import TimeoutError as TimedOut
 
 from raft_threads.server.network.addresses import Address
 from raft_threads.server.system.forks import keep_from_children
+from raft_threads.server.system.running_time import CLOCK
 
 
 class LookUps:
@@ -35,7 +35,7 @@ keep_from_children(_look_ups)
 
 def dial(address: Address, timeout: float) -> socket.socket:
     """Return a connection to `address`. Raises OSError or UnicodeError, after `timeout` seconds at most."""
-    deadline = time.monotonic() + timeout
+    deadline = CLOCK.monotonic() + timeout
     places = resolve(address, timeout)
     if len(places) == 1:
         connected = socket.create_connection(places[0], seconds_until(deadline))
@@ -54,7 +54,7 @@ def dial(address: Address, timeout: float) -> socket.socket:
 
 def seconds_until(deadline: float) -> float:
     """Return how many seconds are left, for a socket's timeout: never 0, which would mean not to wait at all."""
-    return max(0.001, deadline - time.monotonic())
+    return max(0.001, deadline - CLOCK.monotonic())
 
 
 def resolve(address: Address, timeout: float) -> list[Address]:
@@ -106,7 +106,7 @@ def connect_to_any(places: list[Address], deadline: float) -> socket.socket:
     problem = OSError(errno.ETIMEDOUT, "timed out")
     with selectors.DefaultSelector() as attempts:
         try:
-            while (waiting or attempts.get_map()) and time.monotonic() < deadline:
+            while (waiting or attempts.get_map()) and CLOCK.monotonic() < deadline:
                 if waiting:
                     try:
                         attempts.register(_begin_to_connect(waiting.pop(0)), selectors.EVENT_WRITE)

@@ -108,3 +108,21 @@ def signals_held() -> Iterator[Sequence[int]]:
             signal.signal(each, handler)
         if arrived:
             signal.raise_signal(arrived[0])
+
+
+@contextmanager
+def resumptions() -> Iterator[list[int]]:
+    """Yield a list that gets an item whenever this process continues after it was suspended, as by Ctrl-Z and `fg`.
+
+    It stays empty outside the main thread, and on Windows, which has no such signal.
+    """
+    arrived: list[int] = []
+    continued = getattr(signal, "SIGCONT", None)
+    if continued is None or threading.current_thread() is not threading.main_thread():
+        yield arrived
+        return
+    handler = signal.signal(continued, lambda signum, frame: arrived.append(signum))
+    try:
+        yield arrived
+    finally:
+        signal.signal(continued, handler)

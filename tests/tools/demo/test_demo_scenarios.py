@@ -8,8 +8,9 @@ import re
 import signal
 import subprocess
 import sys
-from contextlib import ExitStack
+from contextlib import ExitStack, nullcontext
 from pathlib import Path
+from unittest import mock
 from xml.etree import ElementTree
 
 import pytest
@@ -417,3 +418,22 @@ def test_ctrl_c_leaves_nothing_behind(
     for server in re.findall(r"is process (\d+)", output):
         with pytest.raises(ProcessLookupError):
             os.kill(int(server), 0)
+
+
+@pytest.mark.parametrize("is_recorded", [False, True])
+def test_a_story_stops_when_its_pager_is_closed_unless_it_is_recorded(is_recorded: bool) -> None:
+    """At human pace. A recorded one continues without the pauses, which would take an hour here."""
+
+    class ClosedPager(io.StringIO):
+        def write(self, text: str) -> int:
+            raise BrokenPipeError
+
+    def play(show: Show) -> None:
+        show.stage.say("word " * 50_000)
+        played.append("to the end")
+
+    played: list[str] = []
+    show = Show(Stage("human", ClosedPager()), 3, 1, ExitStack(), 0, mock.Mock() if is_recorded else None)
+    with nullcontext() if is_recorded else pytest.raises(BrokenPipeError):
+        cli.perform(SCENARIOS["story"]._replace(play=play), show)
+    assert bool(played) == is_recorded

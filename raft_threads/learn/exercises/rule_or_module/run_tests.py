@@ -10,7 +10,7 @@ import textwrap
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import NamedTuple, TextIO
+from typing import NamedTuple, Optional, TextIO
 
 from raft_threads.learn.exercises.exercise import (
     MODULES,
@@ -23,6 +23,7 @@ from raft_threads.learn.rules import RULES
 from raft_threads.learn.rules.find_code_and_tests import marked_tests
 from raft_threads.learn.rules.find_pytest import python_with_pytest
 from raft_threads.server.system.platforms import ENTER, PYTHON_IN_VENV, to_type
+from raft_threads.server.system.running_time import CLOCK
 
 PLUGIN = "raft_threads.learn.exercises.rule_or_module.pytest_plugin"
 SEARCH = "raft_threads.learn.exercises.rule_or_module.search_in_module"
@@ -74,8 +75,30 @@ def story_of_a_run(directory: Path) -> str:
     """Return the story of a run that goes wrong with a learner's module, and the function to blame; or nothing."""
     command = [sys.executable, "-m", SEARCH, str(directory.resolve())]
     with suppress(subprocess.TimeoutExpired):  # an endless loop: then the failed test must do
-        return subprocess.run(command, cwd=PROJECT, capture_output=True, text=True, timeout=SEARCH_PATIENCE).stdout
+        return run_process(command, SEARCH_PATIENCE).stdout
     return ""
+
+
+def run_process(
+    command: list[str], timeout: float, environment: Optional[dict[str, str]] = None
+) -> subprocess.CompletedProcess[str]:
+    """Run `command` in the project. Raises TimeoutExpired after `timeout` seconds, not counting those of Ctrl-Z."""
+    pipe = subprocess.PIPE
+    with subprocess.Popen(command, cwd=PROJECT, env=environment, stdout=pipe, stderr=pipe, text=True) as process:
+
+        def output_within(seconds: float) -> Optional[tuple[str, str]]:
+            with suppress(subprocess.TimeoutExpired):
+                return process.communicate(timeout=seconds)
+            return None
+
+        try:
+            with CLOCK.watching():
+                output = CLOCK.wait(output_within, timeout)
+        finally:
+            process.kill()  # does nothing if it has ended
+    if output is None:
+        raise subprocess.TimeoutExpired(command, timeout)
+    return subprocess.CompletedProcess(command, process.returncode, *output)
 
 
 def stages_of(exercise: Exercise, written: Sequence[str]) -> list[tuple[str, list[str]]]:
@@ -113,7 +136,7 @@ def run(python: str, directory: Path, tests: Sequence[str]) -> Outcome:
     options += [f"--maxfail={MOST_FAILURES}", "--processes=1"]  # always the same failures, in the same order
     command = pytest_with(python, directory, *options, *tests)
     try:
-        done = subprocess.run(command, cwd=PROJECT, env=environment, capture_output=True, text=True, timeout=PATIENCE)
+        done = run_process(command, PATIENCE, environment)
     except subprocess.TimeoutExpired:
         return Outcome(False, f"the tests were still running after {PATIENCE} s", {})
     lines = done.stdout.splitlines()

@@ -16,6 +16,7 @@ from raft_threads.learn.your_raft.check_raft.server_process import NotJudged
 from raft_threads.learn.your_raft.check_trace_command import BROKEN, NOT_JUDGED, SOUND
 from raft_threads.learn.your_raft.read_printed_lines import BadLines
 from raft_threads.server.system.platforms import to_type
+from raft_threads.server.system.running_time import CLOCK
 from raft_threads.server.system.signals import interrupted_once
 from raft_threads.server.system.streams import complaint_about
 
@@ -42,7 +43,8 @@ def main(argv: list[str]) -> int:
         log = (arguments.output / "run.log").open("w", encoding="utf-8", errors="replace", newline="\n")
         with interrupted_once(), log, tempfile.TemporaryDirectory(prefix="check-raft-") as disks:
             record = Record([f"n{number + 1}" for number in range(arguments.servers)], log)
-            return check(Cluster(arguments.program, Path(disks), record), arguments)
+            with record.clock.watching(), CLOCK.watching():
+                return check(Cluster(arguments.program, Path(disks), record), arguments)
     except (BadLines, OSError) as error:
         print(f"check-raft: {complaint_about(error) if isinstance(error, OSError) else error}", file=sys.stderr)
         return NOT_JUDGED

@@ -11,6 +11,7 @@ from raft_threads.learn.your_raft.read_printed_lines import Line, Place, states_
 from raft_threads.learn.your_raft.states_from_lines import StatesOfLines
 from raft_threads.learn.your_raft.verdicts import Verdict, verdict_of
 from raft_threads.server.events.environment import Crashed
+from raft_threads.server.system.running_time import RunningClock
 
 # A state that is printed up to so many seconds after its message still counts.
 SLACK = 0.05
@@ -40,13 +41,15 @@ class Record:
         # The place of each server's first printed state after a kill, and the servers that have yet to print it.
         self._restarts: set[Place] = set()
         self._killed: set[str] = set()
-        self._begun = time.perf_counter()
+        # Ctrl-Z suspends us, and with us the network. The servers must not get the blame for that time.
+        self.clock = RunningClock(time.perf_counter)
+        self._begun = self.clock.monotonic()
         # The latest line of run.log. States and events belong to it.
         self._number, self._when = 0, 0.0
 
     def now(self) -> float:
         """Return the seconds since the start."""
-        return time.perf_counter() - self._begun
+        return self.clock.monotonic() - self._begun
 
     def write(self, text: str) -> None:
         """Add a line to run.log."""

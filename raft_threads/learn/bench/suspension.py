@@ -1,0 +1,24 @@
+"""Repeats a measurement that Ctrl-Z has interrupted: its times would be wrong, and its deadlines have passed."""
+
+from __future__ import annotations
+
+import sys
+from typing import Callable, TypeVar
+
+from raft_threads.server.system.signals import resumptions
+
+T = TypeVar("T")
+
+
+def without_suspension(measure: Callable[[], T]) -> T:
+    """Return the result of a call of `measure` during which this process was not suspended."""
+    while True:
+        with resumptions() as resumed:
+            try:
+                result = measure()
+                if not resumed:
+                    return result
+            except Exception:
+                if not resumed:
+                    raise
+        print("This process was suspended, so the measurement starts again.", file=sys.stderr)
