@@ -387,6 +387,7 @@ class Scheduler:
             self._tell_where_it_happened(error)
             raise error
         self._note_failure(error)
+        self.current.doomed = True  # as after a crash: on its way out, it must not report a failure of its server
         raise Killed
 
     def _note_failure(self, error: BaseException) -> None:

@@ -179,6 +179,12 @@ def test_figure_7_lists_each_rejection_that_it_counts_and_calls_no_follower_lead
     assert told[0]["servers"] == ["L", *"abcdef"]
 
 
+def test_the_leader_that_violates_a_property_is_still_drawn_as_the_leader() -> None:
+    """The checker ends the run in one of its threads, which is no failure of that server."""
+    with closing(Run(Settings(play="figure-8", without="F2.Leaders.4"))) as run:
+        assert "lost_property" in run.moments.told[-1] and run.moments.leaders() == ["S5"]
+
+
 def test_every_kind_of_event_has_words_or_is_listed_as_having_none() -> None:
     """The page explains each event by a rule of the book; some have none in the paper."""
     wordless = {kind for kind in events.Event.__subclasses__() if "words" not in vars(kind)}
