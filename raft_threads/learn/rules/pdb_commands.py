@@ -14,13 +14,14 @@ import sys
 from pkgutil import resolve_name
 from traceback import walk_stack, walk_tb
 from types import FrameType
-from typing import TYPE_CHECKING, Any, Optional
+from typing import Any, Optional
 
+from raft_threads.learn.rules.describe_stop import description
+from raft_threads.learn.rules.find_code_and_tests import ROOT, code_of, first_line_of_body, place_of
+from raft_threads.learn.rules.servers_on_the_stack import ServersOnTheStack
+from raft_threads.learn.rules.stops import STOPS, Stop
+from raft_threads.learn.simulation.debuggers import known_at_every_prompt
 from raft_threads.server.system.platforms import become
-
-# `python3 -m pdb` loads this module before every program, so the rule book is imported only where it is needed.
-if TYPE_CHECKING:
-    from raft_threads.learn.rules.stops import Stop
 
 # The rules that a server follows at each moment. Their first parameter is its `state`.
 MOMENTS = {
@@ -45,7 +46,7 @@ MOMENTS = {
 # The commands after which the program runs on.
 MOVES = set("s step n next r return unt until c cont continue when".split())
 # These change nothing, so `back` does not type them again.
-LOOKS = set("p pp l ll list longlist w where bt a args h help u up d down back".split())
+LOOKS = set("p pp l ll list longlist w where bt a args h help u up d down back cluster.show()".split())
 # `back` and `run_demo.py step` start a program with these commands, one on each line.
 VARIABLE = "RAFT_THREADS_STEPS"
 
@@ -109,14 +110,12 @@ class Words(pdb.Pdb):
     def dispatch_return(self, frame: FrameType, arg: Any) -> Any:
         """Stop at the end of the test if the moment of a `when` has not come. Otherwise the next test would start."""
         if self._of_when and frame is self._test:
-            self._news = "The test is over, and that moment did not come. `back` returns to the stop before."
+            self._news = "The test is over, and that moment did not come. Type `back` to return."
             self.set_step()
         return super().dispatch_return(frame, arg)
 
     def _stop_in(self, rule: str, server: str) -> int:
         """Set a breakpoint in the first line of a rule, for one server. Return its number."""
-        from raft_threads.learn.rules.find_code_and_tests import code_of, first_line_of_body
-
         function = resolve_name(f"raft_threads.{rule}")
         file, line = code_of(function).co_filename, first_line_of_body(function)
         self.set_break(file, line, cond=f"state.id.lower() == {server.lower()!r}")
@@ -127,9 +126,6 @@ class Words(pdb.Pdb):
 
         In the test that `step` opens for a rule, stop at the call where the rule decides, and explain that call.
         """
-        from raft_threads.learn.rules.find_code_and_tests import ROOT, place_of
-        from raft_threads.learn.rules.stops import STOPS
-
         stop = STOPS.get(rule_id)
         if stop is None:
             self.error("which rule? For example: stop_for F2.Leaders.4")
@@ -143,8 +139,6 @@ class Words(pdb.Pdb):
         """If `frame` is the call that `stop_for` waits for, remove its breakpoint, and describe the call."""
         if self._awaited is None:
             return
-        from raft_threads.learn.rules.describe_stop import description
-
         stop, point = self._awaited
         is_there = (self.canonic(frame.f_code.co_filename), frame.f_lineno) == (point.file, point.line)
         if is_there and stop.is_at(frame.f_globals, frame.f_locals):
@@ -154,9 +148,6 @@ class Words(pdb.Pdb):
 
     def interaction(self, frame: Optional[FrameType], error: Any = None, *more: Any) -> None:
         """Open a prompt. If no simulated cluster runs, `cluster` stands for the states in the variables."""
-        from raft_threads.learn.rules.servers_on_the_stack import ServersOnTheStack
-        from raft_threads.learn.simulation.debuggers import known_at_every_prompt
-
         self._has_failed = frame is None
         if frame is None:
             frames = [each for each, _ in walk_tb(getattr(error, "__traceback__", error))]
@@ -169,6 +160,8 @@ class Words(pdb.Pdb):
     def print_stack_entry(self, *details: Any, **more: Any) -> None:
         """Print the news first. Any earlier, pytest would still be capturing the output."""
         news, self._news = self._news, ""
+        if any(map(moves, to_type)):  # the user does not see this stop, so keep the thread's name for one that they do
+            return
         if news:
             self.message(news)
         super().print_stack_entry(*details, **more)

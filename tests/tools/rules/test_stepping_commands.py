@@ -105,7 +105,7 @@ def test_where_the_tests_are_not_installed_one_line_says_so(monkeypatch, capsys)
     assert capsys.readouterr().err.count("\n") == 1
 
 
-@pytest.mark.parametrize("line", ["l", "list 3", "p state", "_pdbcmd_print_frame_status"])
+@pytest.mark.parametrize("line", ["l", "list 3", "p state", "cluster.show()", "_pdbcmd_print_frame_status"])
 def test_back_types_no_command_again_that_only_looks(line):
     assert not changes_something(line)
 
