@@ -82,7 +82,8 @@ def test_the_server_that_it_suggests_sends_the_right_types(say: Say, monkeypatch
     monkeypatch.setattr(importlib.util, "find_spec", lambda name: name)
     monkeypatch.setattr(command, "write", lambda out, *_: [(out / name).touch() for name in (command.MARK, *wanted)])
     monkeypatch.setattr(LocalServer, "serve_forever", ask_for_each)
-    suggested = shlex.split(say("run_demo.py", "site", "my site").out.partition("python3 ")[2])
+    program, *words = shlex.split(say("run_demo.py", "site", "my site").out.partition("python3 ")[2])
+    suggested = [Path(program).name, *words]
     assert say(*suggested, "--port", 0).code == 0 and sent == wanted
     assert "cannot listen on port 70000" in say(*suggested, "--port", 70000).err
 
