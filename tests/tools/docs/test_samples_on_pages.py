@@ -114,19 +114,19 @@ def stream_of(lines: str) -> BufferedReader:
 KIB, MIB = 1024, 1024 * 1024
 LIMITS = [
     ("wire-format.md", "64 KiB for the JSON line", wire.MAX_HEADER_BYTES == 64 * KIB),
-    ("wire-format.md", "2 MiB for a command or 3 times that for its escaped line", MAX_COMMAND_BYTES == 2 * MIB),
-    ("wire-format.md", "10,000 lines and about 12 MiB a message", wire.MAX_LINES == 10_000),
-    ("wire-format.md", "10,000 lines and about 12 MiB a message", round(wire.MAX_FRAME_BYTES / MIB) == 12),
+    ("wire-format.md", "2 MiB for a command (6 MiB once escaped)", MAX_COMMAND_BYTES == 2 * MIB),
+    ("wire-format.md", "10,000 lines or about 12 MiB per message", wire.MAX_LINES == 10_000),
+    ("wire-format.md", "10,000 lines or about 12 MiB per message", round(wire.MAX_FRAME_BYTES / MIB) == 12),
     ("wire-format.md", "at most 4,096 entries and 1 MiB of them", Options().max_entries_per_message == 4096),
     ("wire-format.md", "a server sends 256 KiB at a time", Options().max_chunk_bytes == 256 * KIB),
     ("wire-format.md", "The first message, within 10 seconds", rpc_server.HELLO_TIMEOUT == 10),
     ("wire-format.md", "10,000 sessions at most", sessions.MAX_SESSIONS == 10_000),
     ("wire-format.md", "Up to 1000 commands", sessions.MAX_REPLIES_PER_SESSION == 1000),
     ("choices.md", "up to 4096 entries or 1 MiB", peer_thread.MAX_BYTES_PER_MESSAGE == MIB),
-    ("choices.md", "forget the least recently used of more than 10,000 sessions", sessions.MAX_SESSIONS == 10_000),
+    ("choices.md", "Beyond 10,000 sessions, they drop the least recently used", sessions.MAX_SESSIONS == 10_000),
     ("choices.md", "shorter than an election timeout, ten at most", membership.MAX_ROUNDS == 10),
     ("performance.md", "compacted at 64 MiB", Options().snapshot_threshold == 64 * MIB),
-    ("companion/5.6-timing.md", "half a second at most (`rpc_timeout`)", Timing(1, 2).rpc_timeout == 0.5),
+    ("companion/5.6-timing.md", "It is capped at half a second", Timing(1, 2).rpc_timeout == 0.5),
 ]
 
 
