@@ -8,7 +8,6 @@ import sys
 from raft_threads.cli.hints import NEEDS_CHECKOUT, prog
 from raft_threads.learn.rules.find_code_and_tests import ROOT, marked_tests
 from raft_threads.learn.rules.find_pytest import PytestMissing, python_with_pytest
-from raft_threads.learn.rules.pdb_commands import VARIABLE
 from raft_threads.learn.rules.rule_command import one_rule
 from raft_threads.learn.rules.stops import STOPS
 from raft_threads.server.system.platforms import become
@@ -28,6 +27,8 @@ def main(argv: list[str]) -> int:
     except PytestMissing as error:
         print(f"{prog('step')}: {error}", file=sys.stderr)
         return 1
+    from raft_threads.learn.rules.pdb_commands import VARIABLE  # a list of rules needs no simulator
+
     os.environ[VARIABLE] = f"stop_for {rule.id}\nc"
     os.chdir(ROOT)
     options = ["-q", "-s", "--trace", "--timeout=0", "-p", "no:cacheprovider"]
