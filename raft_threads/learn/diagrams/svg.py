@@ -41,12 +41,12 @@ def draw_svg(picture: SpaceTime, title: str, subtitle: str = "") -> str:
         '<?xml version="1.0" encoding="UTF-8"?>',
         f'<svg xmlns="http://www.w3.org/2000/svg" width="{width:g}" height="{height:g}" '
         f'viewBox="0 0 {width:g} {height:g}">',
-        f"<title>{_text(title)}</title>",
+        f"<title>{escaped(title)}</title>",
         f"<style>{CSS}</style>",
         definitions(),
         f'<rect width="{width:g}" height="{height:g}" fill="#fff"/>',
-        f'<text class="title" x="{MARGIN:g}" y="{MARGIN + 8:g}">{_text(title)}</text>',
-        f'<text class="subtitle" x="{MARGIN:g}" y="{MARGIN + 27:g}">{_text(subtitle)}</text>',
+        f'<text class="title" x="{MARGIN:g}" y="{MARGIN + 8:g}">{escaped(title)}</text>',
+        f'<text class="subtitle" x="{MARGIN:g}" y="{MARGIN + 27:g}">{escaped(subtitle)}</text>',
         f'<g class="legend" transform="translate({MARGIN:g},{MARGIN + 48:g})">{legend}</g>',
         f'<g transform="translate({MARGIN:g},{top:g})">',
         *_bands(layout),
@@ -62,7 +62,7 @@ def draw_svg(picture: SpaceTime, title: str, subtitle: str = "") -> str:
     return "\n".join(parts)
 
 
-def _text(text: str) -> str:
+def escaped(text: str) -> str:
     """Return `text` escaped for XML. Characters that XML does not allow are written as in Python."""
     return escape("".join(letter if _is_xml(letter) else ascii(letter)[1:-1] for letter in text))
 
@@ -73,7 +73,7 @@ def _is_xml(letter: str) -> bool:
 
 def _group(classes: str, title: str, *parts: str) -> str:
     """Return a group that shows `title` to a reader who points at it."""
-    return f'<g class="{escape(classes)}"><title>{_text(title)}</title>{"".join(parts)}</g>'
+    return f'<g class="{escape(classes)}"><title>{escaped(title)}</title>{"".join(parts)}</g>'
 
 
 # The network
@@ -90,7 +90,7 @@ def _bands(layout: Layout) -> Iterator[str]:
         ]
         x = layout.lanes_right + 1
         parts.append(f'<path d="M{x - 3:g},{top:g} h5 V{bottom:g} h-5" fill="none" stroke="#b06f00"/>')
-        parts.append(f'<text x="{label.x:g}" y="{label.y:g}">{_text(label.text)}</text>')
+        parts.append(f'<text x="{label.x:g}" y="{label.y:g}">{escaped(label.text)}</text>')
         yield _group("network", title, *parts)
 
 
@@ -159,7 +159,7 @@ def _names(layout: Layout) -> Iterator[str]:
         for server in layout.picture.servers:
             x, width = layout.x_of(server), text_width(server) * 1.2 + 8
             yield f'<rect x="{x - width / 2:g}" y="{y - 9:g}" width="{width:g}" height="18" rx="3" fill="#fff"/>'
-            yield f'<text class="name" x="{x:g}" y="{y:g}">{_text(server)}</text>'
+            yield f'<text class="name" x="{x:g}" y="{y:g}">{escaped(server)}</text>'
 
 
 # Messages
@@ -210,7 +210,7 @@ def _marks(layout: Layout) -> Iterator[str]:
             place = shape.format(x=f"{layout.x_of(mark.server):g}", y=f"{layout.rows[mark.row]:.1f}")
             yield _group(f"mark {mark.kind}", mark.text, place)
     for mark, text in layout.labels:
-        words = f'<text x="{text.x:g}" y="{text.y:g}">{_text(text.text)}</text>'
+        words = f'<text x="{text.x:g}" y="{text.y:g}">{escaped(text.text)}</text>'
         yield _group(f"label {mark.kind}", mark.text, _paper(layout, mark, text.box), words)
 
 
@@ -227,7 +227,7 @@ def _legend(width: float) -> tuple[str, float]:
         if x + needed > width:
             x, y = 0.0, y + LEGEND_ROW
         parts.append(_sample(kind, x, y))
-        parts.append(f'<text x="{x + sample_width:g}" y="{y:g}">{_text(text)}</text>')
+        parts.append(f'<text x="{x + sample_width:g}" y="{y:g}">{escaped(text)}</text>')
         x += needed
     return "".join(parts), y + LABEL_HEIGHT
 

@@ -7,10 +7,14 @@ import io
 import re
 import sys
 import time
+from functools import partial
 from pathlib import Path
 from typing import Any, Optional
 
 from raft_threads.cli.commands import Parsed
+from raft_threads.cli.hints import prog
+from raft_threads.cli.output_files import refuse_unwritable
+from raft_threads.learn.checks.exit_codes import exit_code_of
 from raft_threads.learn.diagrams.command import write_svg
 from raft_threads.learn.diagrams.run import Run
 from raft_threads.learn.simulation.chaos import PROFILES
@@ -40,6 +44,14 @@ def add_simulate(commands: Any) -> None:
     what.add_argument("--seeds", type=parse_seeds, metavar="FROM:TO", help="run the seeds FROM to TO - 1")
     what.add_argument("--seed", type=int, metavar="N", help="run one seed: the same run each time")
     what.add_argument("--benchmark", action="store_true", help="measure how many virtual seconds pass per second")
+    parser.add_argument(
+        "--server",
+        type=Path,
+        metavar="FILE",
+        help="run this one-file server, like first_server.py, and show how its threads collide",
+    )
+    # `--ser` and `--serv` would now be ambiguous.
+    parser.add_argument("--ser", "--serv", "--serve", dest="servers", type=int, default=3, help=argparse.SUPPRESS)
     parser.add_argument("--servers", type=int, default=3, metavar="N", help="how many servers (default: 3)")
     parser.add_argument(
         "--seconds",
@@ -74,6 +86,12 @@ def simulate(arguments: argparse.Namespace) -> int:
     """Run one seed, many seeds or the benchmark; return the exit code."""
     if arguments.benchmark:
         return benchmark()
+    if arguments.server is not None:
+        from raft_threads.learn.simulation.one_file.command import simulate_file  # the others need none of it
+
+        seeds = [arguments.seed] if arguments.seed is not None else arguments.seeds[arguments.shard]
+        run_file = partial(simulate_file, arguments.server, seeds, arguments.jobs, arguments.diagram)
+        return exit_code_of(prog("simulate"), run_file) if seeds else DONE
     if arguments.seed is not None:
         plan = Plan(arguments.seed, arguments.servers, arguments.seconds, arguments.profile)
         return simulate_one(plan, arguments.trace, arguments.diagram)
@@ -84,14 +102,28 @@ def simulate(arguments: argparse.Namespace) -> int:
 
 def complete_simulate_arguments(parser: argparse.ArgumentParser, arguments: argparse.Namespace) -> None:
     """Check what argparse can't. Exits with 2 if the arguments are invalid."""
+    if arguments.server is not None:
+        complete_server_arguments(parser, arguments)
     if not 1 <= arguments.servers <= 99:
         parser.error("--servers must be 1 to 99")
     if not 0 < arguments.seconds <= 86_400:
         parser.error("--seconds must be positive, and at most a day")
-    if arguments.seed is None and (arguments.trace or arguments.diagram):
+    if arguments.seed is None and arguments.server is None and (arguments.trace or arguments.diagram):
         parser.error("--trace and --diagram need --seed: they are for a single run")
     if not 1 <= arguments.jobs <= 256:
         parser.error("--jobs must be 1 to 256")
+
+
+def complete_server_arguments(parser: argparse.ArgumentParser, arguments: argparse.Namespace) -> None:
+    """Check the arguments that go with `--server`."""
+    if str(arguments.server).isdecimal():  # `--server 5` has always been short for `--servers 5`
+        arguments.servers, arguments.server = int(str(arguments.server)), None
+        return
+    for name in ("benchmark", "servers", "seconds", "profile", "trace"):
+        if getattr(arguments, name) != parser.get_default(name):
+            parser.error(f"--{name} is for our own servers; leave it out with --server")
+    if arguments.diagram is not None:
+        refuse_unwritable(parser, "--diagram", arguments.diagram)
 
 
 def simulate_one(plan: Plan, trace_path: Optional[Path], diagram_path: Optional[Path]) -> int:

@@ -153,6 +153,12 @@ class Scheduler:
         except BaseException as error:
             if not task.doomed:
                 self._note_failure(error)
+        if not task.done:
+            self._finish(task)
+
+    def abandon(self, task: Task) -> None:
+        """Go on without the running thread, which does not come back. Called by a thread outside of the simulation."""
+        task.doomed, task.thread = True, None
         self._finish(task)
 
     def _finish(self, task: Task) -> None:
@@ -408,8 +414,8 @@ class Scheduler:
         others = [task for task in self.tasks if task is not self.main]
         self._unwind(others)
         for task in others:
-            assert task.thread is not None
-            task.thread.join()
+            if task.thread is not None:
+                task.thread.join()
 
 
 class Deadlock(Exception):

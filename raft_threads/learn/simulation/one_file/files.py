@@ -1,0 +1,130 @@
+"""What a one-file server gets for its files: real ones, in a temporary folder, of which a crash keeps what was synced.
+
+So any way to write a file works, and no path that the server names can reach the user's own files.
+"""
+
+from __future__ import annotations
+
+import os
+import pathlib
+from contextlib import suppress
+from typing import Any, Callable
+
+from raft_threads.learn.simulation.one_file.world import World
+from raft_threads.learn.simulation.policies import MILLISECOND
+
+# The functions of `os` and `os.path` that take paths, and how many.
+OF_OS = dict.fromkeys("remove unlink mkdir makedirs rmdir listdir scandir stat lstat truncate access chmod".split(), 1)
+OF_OS |= {"rename": 2, "replace": 2, "link": 2}
+OF_OS_PATH = dict.fromkeys("exists lexists isfile isdir getsize getmtime".split(), 1)
+
+
+class Disk:
+    """The disk of one server. Creating, renaming and deleting a file are durable at once; its content needs `fsync`."""
+
+    def __init__(self, root: str) -> None:
+        self._root = os.path.realpath(root)
+        os.makedirs(self._root + os.path.splitdrive(os.getcwd())[1])
+        self._paths: dict[Any, str] = {}
+        # By inode, so that it follows a rename: a file's durable content, or None if it was opened with O_SYNC.
+        self._synced: dict[int, Any] = {}
+        self._files: list[Any] = []
+        self.descriptors: set[int] = set()
+
+    def inside(self, path: Any) -> Any:
+        """Return where `path` is on this disk. Folders that exist on the real disk exist here too, but are empty."""
+        if isinstance(path, int) or path in self._paths:
+            return self._paths.get(path, path)
+        real = os.path.abspath(os.fsdecode(path))
+        inside = real if real.startswith(self._root) else self._root + os.path.splitdrive(real)[1]
+        if os.path.isdir(os.path.dirname(real)):
+            os.makedirs(os.path.dirname(inside), exist_ok=True)
+        self._paths[path] = inside
+        return inside
+
+    def open(self, path: Any, *how: Any, **more: Any) -> Any:
+        """Open a file as `open` does."""
+        if isinstance(path, int):
+            self.descriptors.discard(path)
+        is_new = not os.path.exists(self.inside(path))
+        file = open(self.inside(path), *how, **more)
+        self._files = [*(each for each in self._files if not each.closed), file]
+        if is_new:  # it may have the inode of a deleted file
+            self._synced.pop(os.fstat(file.fileno()).st_ino, None)
+        return file
+
+    def open_descriptor(self, path: Any, flags: int, mode: int = 0o777) -> int:
+        """Open a file as `os.open` does."""
+        is_new = not os.path.exists(self.inside(path))
+        descriptor = os.open(self.inside(path), flags, mode)
+        self.descriptors.add(descriptor)
+        if is_new or flags & getattr(os, "O_DSYNC", 0):
+            self._synced[os.fstat(descriptor).st_ino] = None if flags & getattr(os, "O_DSYNC", 0) else b""
+        return descriptor
+
+    def _by_inode(self) -> dict[int, pathlib.Path]:
+        paths = {pathlib.Path(path) for path in self._paths.values() if os.path.isfile(path)}
+        return {path.stat().st_ino: path for path in paths}
+
+    def sync(self, file: Any) -> None:
+        """Make a file's present content durable. That takes a while, and other threads run in the meantime."""
+        world, me = World.current, World.current.me
+        inode = os.fstat(file if isinstance(file, int) else file.fileno()).st_ino
+        world.end_step(unless_guarded=True)
+        if me in me.process.writers:
+            world.states.being_saved[me.process.name] = world.states.box_of(me.process.name, me.process.state)
+        world.scheduler.park("the disk", world.fsync_ms.get(me.process.name, 1) * MILLISECOND)
+        path = self._by_inode().get(inode)
+        if path is not None and self._synced.get(inode, b"") is not None:
+            self._synced[inode] = path.read_bytes()
+
+    def crash(self) -> None:
+        """Close all files, and take back what was not synced."""
+        while self._files or self.descriptors:
+            with suppress(OSError):
+                self._files.pop().close() if self._files else os.close(self.descriptors.pop())
+        for inode, path in self._by_inode().items():
+            if self._synced.get(inode, b"") is not None:
+                path.write_bytes(self._synced.get(inode, b""))
+
+
+def disk() -> Disk:
+    """Return the disk of the running thread's server."""
+    found: Disk = World.current.me.process.disk
+    return found
+
+
+def on_the_disk(function: Callable[..., Any], paths: int) -> Callable[..., Any]:
+    """Return `function` with its first arguments, which are `paths` paths, moved to the server's disk."""
+
+    def moved(*arguments: Any, **more: Any) -> Any:
+        more = {
+            name: disk().inside(each) if name in ("path", "name", "src", "dst") else each for name, each in more.items()
+        }
+        arguments = arguments or (() if more else (os.curdir,))
+        return function(*map(disk().inside, arguments[:paths]), *arguments[paths:], **more)
+
+    return moved
+
+
+def close(descriptor: int) -> None:
+    """Close a file as `os.close` does."""
+    disk().descriptors.discard(descriptor)
+    os.close(descriptor)
+
+
+class Path(type(pathlib.Path())):  # type: ignore[misc]
+    """Stands in for `pathlib.Path`, whose methods all reach the disk through `__fspath__`."""
+
+    def __fspath__(self) -> str:
+        return str(disk().inside(str(self)))
+
+    def open(self, *how: Any, **more: Any) -> Any:
+        """Open the file."""
+        return disk().open(str(self), *how, **more)
+
+    def replace(self, target: Any) -> Any:
+        """Rename the file. `target` may be a string."""
+        return super().replace(Path(target))
+
+    rename = replace

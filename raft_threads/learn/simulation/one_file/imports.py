@@ -1,0 +1,226 @@
+"""Executes a server's file with its own `import` and `open`. No real module is patched, and no line moves."""
+
+from __future__ import annotations
+
+import ast
+import builtins
+import datetime
+import importlib.util
+import inspect
+import io
+import os
+import pathlib
+import random
+import socket
+import sys
+import threading
+import time
+from functools import lru_cache, partial
+from types import ModuleType, SimpleNamespace
+from typing import Any, NoReturn
+
+from raft_threads.learn.simulation.one_file import files, sockets, threads
+from raft_threads.learn.simulation.one_file.records import CannotSimulate
+from raft_threads.learn.simulation.one_file.world import World
+from raft_threads.learn.simulation.scheduler import SECOND, Killed
+from raft_threads.server.system.text_files import encoding_of
+
+# These wait, or reach the outside, in ways that the scheduler can't see.
+REFUSED = """_thread asyncio concurrent ctypes dbm http mmap multiprocessing requests shelve signal sqlite3 ssl
+    subprocess urllib.request xmlrpc""".split()
+# Python builds these on what we simulate, so their own source runs here.
+REUSED = ("queue", "sched", "selectors", "shutil", "socketserver", "tempfile")
+OF_THREADING = ("Semaphore", "BoundedSemaphore", "Event", "Timer", "Barrier", "BrokenBarrierError")
+# What `time.time()` returns when a run begins.
+EPOCH = 1_400_000_000
+
+
+class Refused:
+    """Something that we can't simulate. A file may import it, for its `__main__` part, but must not call it."""
+
+    def __init__(self, name: str) -> None:
+        self._name = name
+
+    def __getattr__(self, name: str) -> Refused:
+        if name.startswith("__"):
+            raise AttributeError(name)
+        return Refused(f"{self._name}.{name}")
+
+    def __call__(self, *arguments: Any, **more: Any) -> NoReturn:
+        """End the run."""
+        World.current.refuse(f"{self._name} can't be simulated; use threading, queue, socket and plain files")
+
+    __mro_entries__ = __getitem__ = __call__
+
+
+class Program:
+    """A server's file. `sources` has its lines, and those of files beside it that it has imported."""
+
+    def __init__(self, path: str, text: str = "") -> None:
+        """Read the file, unless `text` takes its place. Raises CannotSimulate."""
+        self.path = os.path.abspath(path)
+        self.sources: dict[str, tuple[str, ...]] = {}
+        self._code = {self.path: self._compiled(self.path, text)}
+
+    def _compiled(self, path: str, text: str = "") -> Any:
+        try:
+            content = b"" if text else pathlib.Path(path).read_bytes()
+            text = text or io.TextIOWrapper(io.BytesIO(content), encoding_of(content), "replace").read()
+            self.sources[path] = tuple(text.split("\n"))
+            tree = ast.parse(text, path)
+            # A crash unwinds a thread with Killed. Without this handler, a bare `except:` would keep the thread alive.
+            for node in ast.walk(tree):
+                for first in getattr(node, "handlers", [])[:1] if isinstance(node, ast.Try) else []:
+                    again = ast.ExceptHandler(ast.Name("__killed__", ast.Load()), None, [ast.Raise()])
+                    node.handlers.insert(0, ast.copy_location(again, first))  # type: ignore[attr-defined]
+            return compile(ast.fix_missing_locations(tree), path, "exec", dont_inherit=True)
+        except OSError as error:
+            raise CannotSimulate(f"{path}: {error.strerror}; name a file like raft_threads/first_server.py") from error
+        except (SyntaxError, ValueError) as error:
+            line, why = getattr(error, "lineno", 1) or 1, getattr(error, "msg", error)
+            raise CannotSimulate(f"{path}, line {line}: {why}") from error
+
+    def execute(self, prints: bool) -> ModuleType:
+        """Run the file anew, as a process does, and return it. Unless it `prints`, its `print` does nothing."""
+        loaded: dict[str, ModuleType] = {}
+
+        def load(name: str, path: str) -> ModuleType:
+            if path not in loaded:
+                self._code[path] = self._code.get(path) or self._compiled(path)
+                loaded[path] = module = new_module(name, {"__file__": path, "__builtins__": own})
+                sys.modules[name] = module  # dataclasses and pickle look for it there
+                exec(self._code[path], vars(module))
+            return loaded[path]
+
+        def import_(name: str, names: Any = None, more: Any = None, fromlist: Any = (), level: int = 0) -> Any:
+            beside = os.path.join(os.path.dirname(self.path), f"{name}.py")
+            if name == "raft_threads.first_server" and fromlist:
+                return load("simulated_first_server", FIRST_SERVER)
+            if name == "raft_threads" and "first_server" in (fromlist or ()):
+                package = builtins.__import__(name, fromlist=[each for each in fromlist if each != "first_server"])
+                return new_module(name, {"first_server": load("simulated_first_server", FIRST_SERVER)}, package)
+            if name not in stand_ins() and name not in sys.modules and os.path.isfile(beside):
+                return load(f"simulated_{name}", beside)
+            return simulated_import(name, names, more, fromlist, level)
+
+        own = {**simulated_builtins(), "__import__": import_, "print": print if prints else print_to_files_only}
+        return load("simulated_server", self.path)
+
+
+FIRST_SERVER = str(pathlib.Path(__file__).resolve().parents[3] / "first_server.py")
+
+
+def simulated_import(name: str, names: Any = None, more: Any = None, fromlist: Any = (), level: int = 0) -> Any:
+    """Return what an `import` statement gets."""
+    top = name.partition(".")[0]
+    if name == "_thread" and names["__name__"] == "tempfile":
+        return builtins.__import__(name)
+    if name == "_queue":  # so that `queue` builds its SimpleQueue in Python
+        raise ImportError(name)
+    if top in REFUSED or name in REFUSED:
+        return Refused(name if fromlist else top)
+    if name in REUSED:
+        return reused(name)
+    return stand_ins().get(name if fromlist else top) or builtins.__import__(name, names, more, fromlist, level)
+
+
+def simulated_builtins() -> dict[str, Any]:
+    """Return the built-in names of simulated code."""
+    ours = {"open": open_file, "input": Refused("input"), "__import__": simulated_import, "__killed__": Killed}
+    return {**vars(builtins), **ours}
+
+
+def print_to_files_only(*values: Any, file: Any = None, **more: Any) -> None:
+    """Print to a file or a socket, but not to the terminal."""
+    if file not in (None, sys.stdout, sys.stderr):
+        print(*values, file=file, **more)
+
+
+def open_file(file: Any, *how: Any, **more: Any) -> Any:
+    """Open a file on the server's disk."""
+    return files.disk().open(file, *how, **more)
+
+
+def new_module(name: str, ours: dict[str, Any], real: Any = None) -> ModuleType:
+    """Return a module with the names in `ours`, and all others of the module `real`."""
+    module = ModuleType(name)
+    vars(module).update({**vars(real), **ours} if real else ours)
+    return module
+
+
+@lru_cache(maxsize=None)
+def reused(name: str) -> ModuleType:
+    """Return a private copy of a module of the standard library, which uses the stand-ins."""
+    spec: Any = importlib.util.find_spec(name)
+    module: Any = new_module(name, {"__builtins__": simulated_builtins()})
+    exec(spec.loader.get_code(name), vars(module))
+    if name == "socketserver":  # it would print a traceback, and go on
+        module.BaseServer.handle_error = lambda *_: threads.thread_failed(sys.exc_info()[1])  # type: ignore[arg-type]
+    return module  # type: ignore[no-any-return]
+
+
+@lru_cache(maxsize=None)
+def stand_ins() -> dict[str, Any]:
+    """Return the simulated modules by name."""
+
+    def named(module: Any, names: str) -> dict[str, Any]:
+        return {name: getattr(module, name) for name in names.split()}
+
+    def refused(module: str, names: str) -> dict[str, Any]:
+        return {name: Refused(f"{module}.{name}") for name in names.split()}
+
+    def drawn(name: str) -> Any:
+        return lambda *arguments, **more: getattr(World.current.me.process.dice, name)(*arguments, **more)
+
+    class Random(random.Random):
+        def __init__(self, seed: Any = None) -> None:
+            super().__init__(World.current.me.process.dice.random() if seed is None else seed)
+
+    class DateTime(datetime.datetime):
+        @classmethod
+        def now(cls, tz: Any = None) -> Any:
+            return cls.fromtimestamp(EPOCH + threads.monotonic(), tz)
+
+    of_threading = named(threads, "Thread Lock RLock Condition current_thread") | named(threading, "local TIMEOUT_MAX")
+    of_threading |= {"get_ident": lambda: World.current.me.task.number, "_time": threads.monotonic}
+    of_threading |= refused("threading", "enumerate active_count main_thread settrace stack_size")
+    classes: list[Any] = [
+        each for each in ast.parse(inspect.getsource(threading)).body if getattr(each, "name", "") in OF_THREADING
+    ]
+    exec(
+        compile(ast.Module(classes, []), threading.__file__, "exec"), names := dict(of_threading, __name__="threading")
+    )
+    simulated = new_module("threading", names)
+    for name in ("Semaphore", "BoundedSemaphore"):
+        setattr(simulated, name, type(name, (threads.AsLock, getattr(simulated, name)), {}))
+
+    clocks = {"monotonic": threads.monotonic, "perf_counter": threads.monotonic}
+    clocks["time"] = lambda: EPOCH + threads.monotonic()
+    of_time = {f"{name}_ns": lambda clock=clock: round(clock() * SECOND) for name, clock in clocks.items()}
+    of_random = {name: drawn(name) for name in random.__all__} | {"Random": Random, "SystemRandom": Random}
+    of_random["seed"] = lambda seed=None: seed is None or drawn("seed")(seed)
+    of_socket = named(sockets, "create_connection create_server") | {"socket": sockets.Socket}
+    of_socket |= refused("socket", "socketpair fromfd setdefaulttimeout") | {"gethostbyname": lambda name: "127.0.0.1"}
+    of_path = {name: files.on_the_disk(getattr(os.path, name), count) for name, count in files.OF_OS_PATH.items()}
+    of_os: dict[str, Any] = {name: files.on_the_disk(getattr(os, name), count) for name, count in files.OF_OS.items()}
+    of_os |= refused("os", "fork system popen pipe kill _exit chdir execv") | {
+        "close": files.close,
+        "fdopen": open_file,
+    }
+    of_os |= dict.fromkeys(("fsync", "fdatasync"), lambda file: files.disk().sync(file))
+    of_os |= {"open": lambda *how, **more: files.disk().open_descriptor(*how, **more)}
+    of_sys = {"__getattr__": lambda name: getattr(sys, name)}  # `stdout` changes
+    of_os["path"] = new_module("os.path", of_path, os.path)
+    return {
+        "threading": simulated,
+        "time": new_module("time", {**clocks, **of_time, "sleep": threads.sleep}, time),
+        "datetime": new_module("datetime", {"datetime": DateTime}, datetime),
+        "random": new_module("random", of_random, random),
+        "socket": new_module("socket", of_socket, socket),
+        "select": SimpleNamespace(select=partial(sockets.select).__call__),  # `selectors` would bind a function
+        "os": new_module("os", of_os, os),
+        "os.path": of_os["path"],
+        "io": new_module("io", {"open": open_file}, io),
+        "pathlib": new_module("pathlib", {"Path": files.Path}, pathlib),
+        "sys": new_module("sys", {"path": [], "argv": ["server.py"], "stdin": Refused("sys.stdin"), **of_sys}),
+    }

@@ -1,0 +1,87 @@
+"""What a run remembers of the servers and their threads: enough to check them, and to explain a mistake."""
+
+from __future__ import annotations
+
+import os
+from dataclasses import dataclass, field
+from typing import Any, Callable, NamedTuple, Optional
+
+from raft_threads.learn.simulation.scheduler import Group, Task
+
+# The kinds of steps.
+TAKE, RELEASE, READ, WRITE, NOTIFY, DONE = "take", "release", "read", "write", "notify", "done"
+# After these, the thread waits: on a condition, for a lock, for a while, or for a peer.
+WAIT, BLOCK, SLEEP, CALL = "wait", "block", "sleep", "call"
+# A line of the server's file: its path, and its number.
+Line = tuple[str, int]
+
+
+class Step(NamedTuple):
+    """Something that a thread did. `lines` is its stack, outermost first; `field` is the part of the state it used."""
+
+    thread: ServerThread
+    lines: tuple[Line, ...]
+    kind: str
+    words: str
+    field: str
+    locks: tuple[Any, ...]
+
+
+class Process(Group):
+    """One server, from its start to its crash. `server` and `state` are None until `Server(name)` has returned."""
+
+    def __init__(self, name: str, dice: Any, disk: Any) -> None:
+        super().__init__(name)
+        self.dice, self.disk = dice, disk
+        self.server: Any = None
+        self.state: Any = None
+        self.threads: dict[ServerThread, None] = {}
+        self.steps: list[Step] = []
+        self.steps_looked_at = 0
+        # The locks that were held at every change of the state so far. That is how we know which one is "the lock".
+        self.guards: Optional[set[Any]] = None
+        # The threads that have changed the state, and may not be done with it.
+        self.writers: list[ServerThread] = []
+        self.sockets: list[Any] = []
+        # The threads that wait for the network, each with a function that says whether its wait is over.
+        self.receivers: dict[Task, Callable[[], Any]] = {}
+
+
+@dataclass(eq=False)
+class ServerThread:
+    """One thread of a server."""
+
+    name: str
+    process: Process
+    task: Task
+    # What `threading.current_thread()` returns.
+    handle: Any = None
+    locks: list[Any] = field(default_factory=list)
+    # The fields of the state whose next reads need no step, because it has read them since it took the lock.
+    has_read: set[str] = field(default_factory=set)
+    # Whether it has a new request or command, and has not used a lock or the state for that yet.
+    is_fresh: bool = False
+    # Where its work on that request or command begins, among its server's steps.
+    began: int = 0
+    # The frame of the rule in which it last changed the state.
+    rule: Any = None
+    # The peer whose reply it lacks, the one whose request it has, and whether its last read found a closed connection.
+    calling: str = ""
+    caller: str = ""
+    saw_the_end: bool = False
+    # While it waits on a condition: its lock. Without a time limit also the predicate, and since when that is true.
+    waits_on: Any = None
+    waits_for: Optional[Callable[[], Any]] = None
+    true_since_ns: Optional[int] = None
+
+    def is_guarded(self) -> bool:
+        """Return whether it holds the lock that guards the state."""
+        guards = self.process.guards
+        return bool(self.locks) and (guards is None or not guards.isdisjoint(self.locks))
+
+
+class CannotSimulate(Exception):
+    """The file can't run in the simulator. The text is one line, and names the place."""
+
+    def __str__(self) -> str:
+        return super().__str__().removeprefix(os.getcwd() + os.sep)

@@ -1,0 +1,351 @@
+"""Runs one seed: starts the servers, gives them commands and faults, and checks that they make progress."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Mapping
+from contextlib import ExitStack, closing, suppress
+from functools import partial
+from tempfile import TemporaryDirectory
+from typing import Any, Callable, Optional
+
+from raft_threads.learn.simulation.debuggers import debugger_behind, known_at_every_prompt
+from raft_threads.learn.simulation.one_file import explain
+from raft_threads.learn.simulation.one_file import records as kind
+from raft_threads.learn.simulation.one_file.explain import Mistake
+from raft_threads.learn.simulation.one_file.files import Disk
+from raft_threads.learn.simulation.one_file.imports import Program
+from raft_threads.learn.simulation.one_file.records import Process, ServerThread
+from raft_threads.learn.simulation.one_file.sockets import wake_receivers
+from raft_threads.learn.simulation.one_file.threads import thread_failed
+from raft_threads.learn.simulation.one_file.watchdog import watchdog
+from raft_threads.learn.simulation.one_file.world import Found, World
+from raft_threads.learn.simulation.pdb_in_threads import pdb_knows_threads
+from raft_threads.learn.simulation.policies import MILLISECOND, Tendencies
+from raft_threads.learn.simulation.run_quietly import run_quietly, unlogged
+from raft_threads.learn.simulation.scheduler import SECOND, Deadlock
+from raft_threads.state import State
+
+# How often we look at the cluster, and how long a true predicate may go without a notification.
+TICK_NS, OVERSLEPT_NS = 10 * MILLISECOND, 30 * MILLISECOND
+# How many election timeouts the servers get to commit a command.
+PATIENCE = 15
+
+
+class Run(World):
+    """One seed. The main thread plays the clients and the bad luck."""
+
+    def __init__(self, program: Program, seed: int, prints: bool = False) -> None:
+        super().__init__(seed, program.sources)
+        self.program, self.prints, self.luck = program, prints, self.dice("faults")
+        self.disks: dict[str, Disk] = {}
+        self.commands, self.acknowledged = 0, 0
+        self.puts: list[ServerThread] = []
+        self.starting: list[ServerThread] = []
+        # The longest election timeout in seconds, as far as we can tell.
+        self.timeout = 0.3
+        self.scheduler.tell_of_standstill = self.look_for_lost_wake_ups
+
+    def play(self) -> Optional[Mistake]:
+        """Return the first mistake, if there is one. Raises CannotSimulate."""
+        World.current = self
+        with ExitStack() as stack:
+            self.folder = stack.enter_context(TemporaryDirectory(prefix="raft-simulation-"))
+            stack.callback(self.close_files)
+            for context in (run_quietly(), pdb_knows_threads(self.scheduler), watchdog(self), closing(self.scheduler)):
+                stack.enter_context(context)
+            stack.enter_context(known_at_every_prompt(self))
+            if not self.prints:
+                stack.enter_context(unlogged())
+            try:
+                self.begin()
+                faults = self.luck.sample([self.lose_follower, self.lose_leader, self.crash, self.pause_network], 2)
+                for of_leader, fault in zip((True, False), faults):
+                    for part in (partial(self.hold_back, of_leader), fault):
+                        part()
+                        self.recover()
+                self.end()
+            except Found as found:
+                return found.args[0]  # type: ignore[no-any-return]
+            except Deadlock:
+                return self.deadlock
+        return None
+
+    def close_files(self) -> None:
+        """Close the files that the servers have left open."""
+        for disk in self.disks.values():
+            disk.crash()
+
+    def show(self) -> None:
+        """Print all servers. This is `cluster.show()` at a debugger's prompt."""
+        for name, process in self.running.items():
+            off = ", partitioned off" * (name in self.partitioned)
+            print(f"{self.states.box_of(name, process.state)}{off}" if process.state else f"{name} is starting")
+
+    # Servers and clients
+
+    def start(self, name: str, main: Optional[Callable[[Any], None]] = None) -> None:
+        """Execute the file in a new process, and make its server; or else call `main` with the module."""
+        disk = self.disks[name] = self.disks.get(name) or Disk(f"{self.folder}/{len(self.disks)}")
+        process = self.running[name] = Process(name, self.dice(f"{name} at {self.scheduler.now_ns}"), disk)
+
+        def make_server(module: Any) -> None:
+            server = module.Server(name)
+            if not isinstance(getattr(server, "state", None), State) or not hasattr(server, "put"):
+                self.refuse("a Server needs `put(command)`, and a `state` that is a raft_threads.state.State")
+            self.watch(process, server)
+
+        thread = self.spawn(
+            process, "main", lambda: (main or make_server)(self.program.execute(self.prints)), thread_failed
+        )
+        self.starting.append(thread)
+
+    def read_ports(self, module: Any) -> None:
+        """Take the servers' names from the file."""
+        ports = getattr(module, "PORTS", None)
+        if not hasattr(module, "Server") or not isinstance(ports, Mapping) or not 3 <= len(ports) <= 9:
+            self.refuse("it must define `Server(name)`, and `PORTS` with 3 to 9 names, as first_server.py does")
+        self.name_servers(list(ports))
+
+    def wait_for_start(self) -> None:
+        """Wait until the servers that are starting have started."""
+        if not self.run_until(lambda: all(each.task.done for each in self.starting), 10, puts=False):
+            stuck = next(each for each in self.starting if not each.task.done)
+            frame = sys._current_frames()[stuck.task.thread.ident]  # type: ignore[union-attr,index]
+            self.refuse("`Server(name)` never returns from here; start a thread for this", self.lines(frame))
+        if any(each.server is None for each in self.running.values()) and len(self.disks) > 1:
+            self.refuse("`Server(name)` exits instead of returning")
+
+    def put(self, process: Process) -> None:
+        """Call `put` in a new thread, and check its answer."""
+        self.commands += 1
+        command = f"x={self.commands:04}"
+
+        def client() -> None:
+            thread.is_fresh = True
+            if process.server.put(command):
+                self.end_step()
+                self.acknowledged += 1
+                if not self.states.is_committed(command):
+                    self.note(kind.DONE, "put returns True")
+                    self.blame(Mistake(f"put({command!r}) returns True, but no server has committed it."), thread.began)
+
+        thread = self.spawn(process, "put", client, thread_failed)
+        self.puts.append(thread)
+
+    def run_until(self, holds: Callable[[], Any], seconds: float, puts: bool = True) -> bool:
+        """Let the cluster run until `holds()`, with commands now and then. Return False if `seconds` pass first."""
+        for _ in range(round(seconds * SECOND / TICK_NS)):
+            if holds():
+                return True
+            for name, process in self.running.items():
+                now = self.states.latest.get(name)
+                if puts and process.server and now and self.luck.random() < (0.1 if now.leads() else 0.005):
+                    self.put(process)
+            self.scheduler.park("the cluster", TICK_NS)
+        return bool(holds())
+
+    def run_for(self, seconds: float) -> None:
+        """Let the cluster run, with commands now and then."""
+        self.run_until(lambda: False, seconds)
+
+    def leader(self) -> str:
+        """Return the leader with the highest term, or else the server with the highest term."""
+        return max(self.states.latest.values(), key=lambda now: (now.leads(), now.term)).server
+
+    def term(self, name: str) -> int:
+        """Return a server's term."""
+        return self.states.latest[name].term
+
+    def partition(self, *names: str) -> None:
+        """Disconnect these servers from all others, and reconnect the rest."""
+        self.partitioned, held_up, self.held_up = set(names), self.held_up, []
+        for deliver in held_up:
+            deliver()
+        for process in self.running.values():
+            wake_receivers(self, process)
+
+    def be_calm(self, is_calm: bool) -> None:
+        """Stop or start delaying messages and threads. A correct server only has to make progress while it is calm."""
+        preempt, slow = self.luck.choice([0.05, 0.3]), 0 if is_calm else self.luck.choice([0, 0.3])
+        self.scheduler.policy.become(Tendencies(preempt, 0, 20 * MILLISECOND, 0, 0.3, slow))
+        self.delays_ms = [1] if is_calm else [1] * 12 + [2, 5, 20, 20] + self.luck.choice([[], [200]])
+
+    # Progress
+
+    def must(self, holds: Callable[[], Any], problem: str) -> None:
+        """Fail with who waits for whom, unless `holds()` soon."""
+        if not self.run_until(holds, PATIENCE * self.timeout):
+            self.fail(self.hang(problem.format(f"{PATIENCE * self.timeout:.2g} s")))
+
+    def hang(self, sentence: str) -> Mistake:
+        """Explain why the cluster is stuck."""
+        mistake = explain.hang(self.running.values(), self.partitioned, sentence)
+        for step in self.ended if "T3" not in mistake.rules else ():
+            return Mistake(f"{sentence} A network error has ended {step.thread.name}: catch it, and try again.", [step])
+        return mistake
+
+    def must_commit(self, when: str) -> None:
+        """Fail unless clients get answers."""
+        goal = self.acknowledged + 2
+        self.put(self.running.get(self.leader()) or next(iter(self.running.values())))
+        self.must(lambda: self.acknowledged >= goal, f"No put returns True in {{}}, {when}.")
+
+    def recover(self) -> None:
+        """End all faults. Fail unless all servers then commit a new command."""
+        self.be_calm(True)
+        self.partition()
+        self.must_commit("although all servers are connected")
+        latest = self.states.latest
+        goal = max(now.commit_index or 0 for now in latest.values())
+        self.must(
+            lambda: all(
+                (now.commit_index or 0) >= goal and now.term == self.term(self.leader()) for now in latest.values()
+            ),
+            "A server does not catch up with the leader in {}, although all servers are connected.",
+        )
+
+    def look_for_lost_wake_ups(self) -> None:
+        """No thread can run. Fail if one sleeps although its predicate is true, and no notification is on its way."""
+        self.operations = 0
+        trace = sys.gettrace()
+        if debugger_behind(trace):  # a breakpoint in a predicate is not meant for us
+            sys.settrace(None)
+        for process in self.running.values():
+            if len(process.steps) != process.steps_looked_at:
+                process.steps_looked_at = len(process.steps)
+                is_busy = any(each.why in ("the disk", "the end of a stall") for each in process.tasks)
+                for thread in process.threads:
+                    self.look_at(thread, is_busy)
+        if debugger_behind(trace):
+            sys.settrace(trace)
+
+    def look_at(self, thread: ServerThread, is_busy: bool) -> None:
+        """Evaluate the predicate that a thread waits for."""
+        now_ns, is_true = self.scheduler.now_ns, False
+        if thread.waits_for and not is_busy and thread.waits_on.owner is None and thread.task.why == "a notification":
+            self.looking_for = thread
+            with suppress(Exception):
+                is_true = bool(thread.waits_for())
+            self.looking_for = None
+        if not is_true:
+            thread.true_since_ns = None
+        elif thread.true_since_ns is None:
+            thread.true_since_ns = now_ns
+            mistake = explain.lost_wake_up(thread)
+
+            def fail_if_still_asleep() -> None:
+                if thread.true_since_ns == now_ns and not thread.task.done:
+                    raise Found(mistake)
+
+            self.scheduler.call_at(now_ns + OVERSLEPT_NS, fail_if_still_asleep)
+
+    # The parts of a run
+
+    def begin(self) -> None:
+        """Start the servers. In some seeds, hold up their messages until two are candidates in the same term."""
+        self.scheduler.describe = self.describe
+        self.start("the file", self.read_ports)
+        self.wait_for_start()
+        self.scheduler.kill(self.running.pop("the file"))
+        self.be_calm(True)
+        for name in self.servers:
+            self.start(name)
+        self.wait_for_start()
+        self.partition(*(self.servers if self.luck.random() < 0.4 else ()))
+        self.run_until(lambda: any(map(self.term, self.servers)), 10)
+        if any(map(self.term, self.servers)):
+            self.timeout = max(self.timeout, min(1.5 * self.scheduler.now_ns / SECOND, 5))
+        self.run_until(lambda: not self.partitioned or sum(map(self.term, self.servers)) > 1, self.timeout)
+        self.recover()
+
+    def describe(self, problem: str) -> str:
+        """Explain a deadlock, while its threads are still where it came about."""
+        self.deadlock = explain.deadlock(self.threads, self.scheduler.current)
+        return problem
+
+    def hold_back(self, of_leader: bool) -> None:
+        """Hold threads back at one line until their server's term has changed. The seeds take the lines in turn."""
+        role = "leader" if of_leader else "follower" if self.seed % 4 == 3 else "candidate"
+        places = sorted(place for place in self.places if place[1] == role)
+        leader, self.held_back = self.leader(), []
+        self.trap = places[(self.seed if of_leader else self.seed - self.seed // 4) % len(places)] if places else None
+        if not self.run_until(lambda: self.held_back, 0.1 if of_leader else 0):
+            self.partition(leader)  # some lines only run in an election
+            self.run_until(lambda: self.held_back or self.leader() != leader, 3 * self.timeout)
+        if self.held_back:
+            victim = self.held_back[0][0].process.name
+            term = self.term(victim)
+            self.put(self.running[victim])
+            self.run_until(lambda: self.term(victim) > term or self.term(self.leader()) > term, 4 * self.timeout)
+            self.run_for(self.luck.choice([0, 0.1]))
+            if self.term(victim) == term:
+                self.partition()
+                self.run_until(lambda: self.term(victim) > term, 2 * self.timeout)
+                self.run_for(self.luck.choice([0, 0.06]))
+        self.trap = None
+        for thread, _ in self.held_back:
+            if thread.task.why == "the end of a stall":
+                self.scheduler.unpark(thread.task)
+        self.run_for(0.02)
+
+    def lose_follower(self) -> None:
+        """Partition a follower off. The leader must keep the other followers from starting an election (T7)."""
+        self.calls.clear()
+        self.run_for(0.1)
+        leader = self.leader()
+        victim, term = self.luck.choice([name for name in self.servers if name != leader]), self.term(leader)
+        is_steady = all(self.term(name) == term for name in self.servers) and self.states.latest[leader].leads()
+        self.partition(victim)
+
+        def rebels() -> list[str]:
+            return [name for name in self.servers if name != victim and self.states.latest[name].role == "candidate"]
+
+        if self.run_until(rebels, 2 * self.timeout) and is_steady:
+            follower, calls = self.running[rebels()[0]], [*self.calls, (self.scheduler.now_ns, None)]
+            self.fail(explain.needless_election(follower, self.running[leader], victim, calls))
+        self.must_commit(f"although only {victim} is partitioned off")
+
+    def lose_leader(self) -> None:
+        """Partition the leader off, until another one has committed commands."""
+        self.be_calm(False)
+        self.run_for(0.05)
+        self.partition(self.leader())
+        self.be_calm(True)
+        self.must_commit(f"although only {self.leader()} is partitioned off")
+
+    def pause_network(self) -> None:
+        """Hold up all messages for a while, and then be slow to deliver them."""
+        self.be_calm(False)
+        self.partition(*self.servers)
+        self.run_for(self.luck.choice([0.4, 0.9, 1.3]) * self.timeout)
+        self.partition()
+        self.run_for(self.timeout)
+
+    def crash(self) -> None:
+        """Crash a server, mostly while it writes to its disk, and restart it."""
+        victim = self.luck.choice(self.servers)
+        self.fsync_ms[victim] = 60
+        self.put(self.running[self.leader()])
+        self.run_for(0.03)
+        process = self.running.pop(victim)
+        self.scheduler.kill(process)
+        process.disk.crash()
+        for end in process.sockets:
+            end.close()
+        self.fsync_ms[victim] = 2
+        if self.luck.random() < 0.3:
+            self.must_commit(f"although only {victim} has crashed")
+        self.be_calm(False)
+        self.start(victim)
+        self.wait_for_start()
+
+    def end(self) -> None:
+        """Fail if a `put` never returns, or if a rule was broken without harm."""
+        puts = list(self.puts)
+        if not self.run_until(lambda: all(each.task.done for each in puts), PATIENCE * self.timeout):
+            stuck = next(each for each in puts if not each.task.done)
+            self.fail(explain.lost_wake_up(stuck, "never returns, although the cluster has long gone on"))
+        for lock, (process, mistake) in self.suspicions.items():
+            if lock == "race" or process.guards == {lock}:
+                self.fail(mistake)

@@ -1,0 +1,289 @@
+"""What a one-file server gets for `threading` and `time`: the simulator's primitives, which also report each step."""
+
+from __future__ import annotations
+
+import ast
+import math
+import sys
+from bdb import BdbQuit
+from functools import lru_cache
+from traceback import walk_tb
+from typing import Any, Callable, Optional
+
+from raft_threads.learn.simulation import primitives
+from raft_threads.learn.simulation.debuggers import WouldWait
+from raft_threads.learn.simulation.one_file import explain
+from raft_threads.learn.simulation.one_file import records as kind
+from raft_threads.learn.simulation.one_file.records import ServerThread
+from raft_threads.learn.simulation.one_file.world import World
+from raft_threads.learn.simulation.policies import MILLISECOND
+from raft_threads.learn.simulation.scheduler import SECOND
+
+
+def monotonic() -> float:
+    """Return the virtual time."""
+    World.current.count()
+    return World.current.scheduler.now_ns / SECOND
+
+
+def nanoseconds(seconds: float) -> int:
+    """Round a wait up to whole milliseconds. So time passes in every wait, and threads often wake together."""
+    return max(1, math.ceil(min(seconds, 1e9) * 1000)) * MILLISECOND
+
+
+def sleep(seconds: float) -> None:
+    """Let virtual time pass."""
+    if seconds < 0:
+        raise ValueError("sleep length must be non-negative")
+    World.current.will_wait(kind.SLEEP, "sleeps")
+    World.current.scheduler.park("a sleep", nanoseconds(seconds))
+
+
+class Clock(primitives.Clock):
+    """The clock of locks and conditions."""
+
+    def real_ns(self, seconds: float) -> int:
+        """Return how long a wait of `seconds` takes."""
+        return nanoseconds(seconds)
+
+
+class Lock(primitives.Lock):
+    """Stands in for `threading.Lock`. One inside a Queue or an Event works alike, but pictures leave it out."""
+
+    is_reentrant = False
+
+    def __init__(self, is_theirs: Optional[bool] = None) -> None:
+        self.world = world = World.current
+        self.threading = primitives.SimulatedThreading(world.scheduler, Clock(world.scheduler), "")
+        super().__init__(self.threading, f"a lock of {world.me.process.name}")
+        self.is_theirs = is_made_by_the_server() if is_theirs is None else is_theirs
+        self.depth = 0
+
+    def acquire(self, blocking: bool = True, timeout: float = -1) -> bool:
+        """Take the lock, as `threading.Lock` does."""
+        world = self.world
+        if world.looking_for is not None:
+            return True
+        if not world.is_looking():
+            world.count()
+            if self.is_reentrant and self.owner is world.scheduler.current:
+                self.depth += 1
+                return True
+            world.end_step(unless_guarded=True)
+            world.maybe_hold_back()
+        return super().acquire(blocking, timeout)
+
+    __enter__ = acquire
+
+    def release(self) -> None:
+        """Release the lock, as `threading.Lock` does."""
+        if self.world.is_looking():
+            return
+        if self.is_reentrant and self.owner is not self.world.scheduler.current:
+            raise RuntimeError("cannot release un-acquired lock")
+        if self.depth:
+            self.depth -= 1
+        else:
+            super().release()
+
+    def take(self, deadline_ns: Optional[int] = None) -> bool:
+        """Wait until the lock is free, and take it."""
+        world, me = self.world, self.world.me
+        is_waking = me.waits_on is self
+        if is_waking:
+            me.waits_on = me.waits_for = me.true_since_ns = None
+            world.maybe_hold_back(is_waking=True)
+        if self.owner is not None and self.is_theirs:
+            world.note(kind.BLOCK, f"waits for {self.owner.name}'s lock")
+        is_taken = super().take(deadline_ns)
+        if is_taken and self.is_theirs:
+            me.locks.append(self)
+            does = "wakes up, and takes" if is_waking else "takes"
+            world.note(kind.TAKE, f"{does} the lock" if len(me.locks) == 1 else f"{does} a second lock")
+        return is_taken
+
+    def drop(self) -> None:
+        """Release the lock. If it guards the state, that ends a step."""
+        world, me = self.world, self.world.me
+        guards = me.process.guards
+        if self.is_theirs:
+            world.threads[self.owner or me.task].locks.remove(self)
+            me.has_read.clear()
+        if me.waits_on is self:
+            world.note(kind.WAIT, "waits, and releases the lock" if self.is_theirs else "waits")
+        elif self.is_theirs:
+            world.note(kind.RELEASE, "releases the lock")
+        super().drop()
+        world.end_step(unless_guarded=guards is None or self not in guards)
+
+
+class RLock(Lock):
+    """Stands in for `threading.RLock`."""
+
+    is_reentrant = True
+
+
+class AsLock:
+    """Makes `with Semaphore(1):` count as holding a lock, in checks and in pictures."""
+
+    def __init__(self, value: int = 1) -> None:
+        super().__init__(value)  # type: ignore[call-arg]
+        self._is_lock = value == 1
+
+    def __enter__(self: Any) -> None:
+        self.acquire()
+        if self._is_lock:
+            World.current.me.locks.append(self)
+            World.current.note(kind.TAKE, "takes the semaphore")
+
+    def __exit__(self: Any, *exception: object) -> None:
+        if self._is_lock:
+            World.current.me.locks.remove(self)
+            World.current.me.has_read.clear()
+            World.current.note(kind.RELEASE, "releases the semaphore")
+        self.release()
+
+
+def is_made_by_the_server() -> bool:
+    """Return whether the server's own code calls the constructor that calls this, and not a Queue or an Event."""
+    return sys._getframe(2).f_globals.get("__name__") not in ("queue", "threading")
+
+
+class Condition(primitives.Condition):
+    """Stands in for `threading.Condition`."""
+
+    def __init__(self, lock: Optional[Lock] = None) -> None:
+        self.lock = lock or RLock(is_made_by_the_server())
+        super().__init__(self.lock.threading, self.lock, "a notification")
+        self.acquire, self.release = self.lock.acquire, self.lock.release
+
+    def wait(self, timeout: Optional[float] = None) -> bool:
+        """Release the lock until a notification arrives, or `timeout` seconds pass."""
+        return self._wait(timeout, predicate_of_loop(sys._getframe(1)))
+
+    def wait_for(self, predicate: Callable[[], Any], timeout: Optional[float] = None) -> Any:
+        """Wait until `predicate()` is true, or `timeout` seconds pass. Return its last result."""
+        end = None if timeout is None else monotonic() + timeout
+        while not (result := predicate()) and (end is None or monotonic() < end):
+            self._wait(None if end is None else end - monotonic(), predicate)
+        return result
+
+    def _wait(self, timeout: Optional[float], predicate: Optional[Callable[[], Any]]) -> bool:
+        me, lock = self.lock.world.me, self.lock
+        if lock.world.looking_for is not None:
+            raise WouldWait
+        if lock.owner is not me.task or lock.world.is_looking():
+            return super().wait(timeout)  # which raises the right error
+        me.waits_on, me.waits_for = lock, predicate if timeout is None else None
+        depth, lock.depth = lock.depth, 0
+        is_notified = super().wait(timeout)
+        lock.depth = depth
+        return is_notified
+
+    def notify(self, n: int = 1) -> None:
+        """Wake up to `n` waiting threads."""
+        world = self.lock.world
+        if not world.is_looking():
+            if self.lock.is_theirs:
+                first = self._waiters[0].name.partition("/")[2] if n < len(self._waiters) else ""
+                world.note(kind.NOTIFY, f"wakes only {first}" if first else "wakes all that wait")
+            super().notify(n)
+
+    notifyAll = primitives.Condition.notify_all
+
+
+def predicate_of_loop(frame: Any) -> Optional[Callable[[], Any]]:
+    """Return what `frame` waits for, if it is in a loop like `while not done: changed.wait()`."""
+    source = World.current.sources.get(frame.f_code.co_filename)
+    test = source and tests_of_loops(source).get(frame.f_lineno)
+    return (lambda: not eval(test, {**frame.f_globals, **frame.f_locals})) if test else None
+
+
+@lru_cache(maxsize=8)
+def tests_of_loops(source: tuple[str, ...]) -> dict[int, Any]:
+    """Return the test of each `while` whose body is a single call, by the line of that call."""
+    loops = (node for node in ast.walk(ast.parse("\n".join(source))) if isinstance(node, ast.While))
+    short = (loop for loop in loops if len(loop.body) == 1 and isinstance(loop.body[0], ast.Expr))
+    return {loop.body[0].lineno: compile(ast.Expression(loop.test), "<loop>", "eval") for loop in short}
+
+
+class Thread:
+    """Stands in for `threading.Thread`."""
+
+    def __init__(
+        self, group: None = None, target: Any = None, name: Any = None, args: Any = (), kwargs: Any = None, **more: Any
+    ) -> None:
+        self._target, self._args, self._kwargs = target, args, kwargs or {}
+        self.daemon, self.name, self.ident = more.get("daemon"), name, None
+        self._started: Optional[ServerThread] = None
+
+    def run(self) -> None:
+        """Call the target."""
+        if self._target is not None:
+            self._target(*self._args, **self._kwargs)
+
+    def start(self) -> None:
+        """Start the thread. If it has no name, name it for what it does, like `replicate_to(n2)`."""
+        world = World.current
+        if self._started is not None:
+            raise RuntimeError("threads can only be started once")
+        world.end_step(unless_guarded=True)
+        world.scheduler.point(primitives.START)
+        function = self._target or getattr(self, "function", None) or type(self)
+        arguments = (getattr(each, "peer", each) for each in (*self._args, self))
+        peers = [each for each in arguments if isinstance(each, str) and each in world.servers]
+        does = getattr(function, "__name__", "thread").replace("process_request_thread", "answer")
+        self.name = str(self.name or does + "".join(f"({peer})" for peer in peers[:1]))
+        label = self.name.removeprefix(f"{world.me.process.name}/")
+        self._started = world.spawn(world.me.process, label, self.run, thread_failed)
+        self._started.handle, self.ident = self, self._started.task.number  # type: ignore[assignment]
+        world.scheduler.point(primitives.START)
+
+    def join(self, timeout: Optional[float] = None) -> None:
+        """Wait until the thread ends, or `timeout` seconds pass."""
+        world = World.current
+        if self._started is None or self._started is world.me:
+            raise RuntimeError("cannot join the current thread, or one that has not started")
+        if self.is_alive():
+            world.end_step(unless_guarded=True)
+            world.note(kind.WAIT, f"waits for the end of {self.name}")
+            self._started.task.joiners.append(world.me.task)
+            world.scheduler.park(f"the end of {self.name}", None if timeout is None else nanoseconds(timeout))
+            self._started.task.joiners.remove(world.me.task)
+
+    def is_alive(self) -> bool:
+        """Return whether the thread has started and not ended."""
+        return self._started is not None and not self._started.task.done
+
+    def setDaemon(self, daemon: bool) -> None:
+        """Set `daemon`, as older programs do."""
+        self.daemon = daemon
+
+
+def current_thread() -> Any:
+    """Return the running Thread."""
+    me = World.current.me
+    me.handle = me.handle or Thread(name=me.name)
+    return me.handle
+
+
+def thread_failed(error: BaseException) -> None:
+    """Report the exception that ends a thread. A broken connection may end one, if the server works without it."""
+    world, me = World.current, World.current.me
+    if isinstance(error, BdbQuit):
+        world.scheduler.fail(error)
+    if me.task.doomed or isinstance(error, SystemExit):
+        return
+    places = ((frame.f_code.co_filename, number) for frame, number in walk_tb(error.__traceback__))
+    lines = tuple(line for line in places if line[0] in world.sources)
+    what = " ".join(f"{type(error).__name__}: {error}".split()).rstrip(":.")[:200]
+    if me.process.server is None and me.process.name not in world.states.latest:
+        world.refuse(what, lines)
+    step = world.note(kind.DONE, f"raises {type(error).__name__}", lines=lines)
+    if isinstance(error, (ConnectionError, TimeoutError)) or me.saw_the_end:
+        world.ended = [step] if me.calling else world.ended
+        world.end_step()
+    else:
+        mistake = explain.Mistake(f"{me.name} ends with {what}.")
+        is_race = isinstance(error, (LookupError, ValueError, AssertionError))
+        world.blame(mistake) if is_race else world.fail(explain.alone(me, mistake))

@@ -1,0 +1,45 @@
+"""Ends a run whose running thread never comes back to the simulator: it loops, or it waits for something real."""
+
+from __future__ import annotations
+
+import ctypes
+import sys
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from raft_threads.learn.simulation.debuggers import is_at_a_prompt
+from raft_threads.learn.simulation.one_file.world import World
+from raft_threads.learn.simulation.scheduler import Killed
+
+# We look so often, in real seconds, and give up on a thread that has not moved on after so many looks.
+INTERVAL, LOOKS = 0.25, 12
+STUCK = "this never returns or waits in the simulator; a loop must wait on a condition, or sleep"
+
+
+@contextmanager
+def watchdog(world: World) -> Iterator[None]:
+    """Watch `world` from a real thread during the block."""
+    scheduler, ending = world.scheduler, threading.Event()
+
+    def watch() -> None:
+        seen, looks = None, 0
+        while not ending.wait(INTERVAL):
+            task = scheduler.current
+            ident = task.thread and task.thread.ident or 0
+            frame, now = sys._current_frames().get(ident), (task, task.parkings)
+            is_fine = now != seen or task is scheduler.main or is_at_a_prompt(frame)
+            seen, looks = now, 0 if is_fine else looks + 1
+            if looks == LOOKS:
+                scheduler.failure = scheduler.failure or world.refusal(STUCK, world.lines(frame))
+                ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(ident), ctypes.py_object(Killed))
+            elif looks > LOOKS + 2:  # it swallows the exception, or waits inside of C code
+                scheduler.abandon(task)
+
+    thread = threading.Thread(target=watch, name="watchdog", daemon=True)
+    thread.start()
+    try:
+        yield
+    finally:
+        ending.set()
+        thread.join()

@@ -1,0 +1,311 @@
+"""The world of one run. The stand-ins tell it what each thread does; it interrupts threads, and checks the state.
+
+A step of a thread ends when it releases the lock, and the checker then sees its server's state. No other thread can
+interfere before that, so threads are only interrupted at locks, and wherever they use the state without the lock.
+"""
+
+from __future__ import annotations
+
+import random
+import sys
+from collections.abc import Mapping, Sequence
+from typing import Any, Callable, ClassVar, NoReturn, Optional
+
+from raft_threads.learn.checks.facts import Finding
+from raft_threads.learn.simulation.debuggers import a_debugger_is_evaluating
+from raft_threads.learn.simulation.one_file import explain
+from raft_threads.learn.simulation.one_file import records as kind
+from raft_threads.learn.simulation.one_file.checks import States
+from raft_threads.learn.simulation.one_file.explain import Mistake
+from raft_threads.learn.simulation.one_file.records import CannotSimulate, Line, Process, ServerThread, Step
+from raft_threads.learn.simulation.policies import CALM, MILLISECOND, Policy
+from raft_threads.learn.simulation.scheduler import Killed, Scheduler, Task
+from raft_threads.log import Log
+from raft_threads.state import Role, State
+
+# After so many operations at one instant, a thread is in a busy loop.
+MOST_AT_ONE_INSTANT = 20_000
+MOST_THREADS = 1000
+BUSY = "this loop never waits, so time can't pass; wait on a condition in it, or sleep"
+
+
+class Found(Exception):
+    """Ends a run. Its argument is the Mistake."""
+
+
+class World:
+    """The servers of one seed, and the network between them."""
+
+    # The stand-ins are ordinary classes and functions, which find their world here.
+    current: ClassVar[World]
+
+    def __init__(self, seed: int, sources: Mapping[str, Sequence[str]]) -> None:
+        self.seed, self.sources = seed, sources
+        self.scheduler = Scheduler(Policy(CALM, self.dice("schedule")))
+        self.name_servers([])
+        self.running: dict[str, Process] = {}
+        self.threads: dict[Task, ServerThread] = {}
+        # The thread for which we evaluate a predicate. That is not part of the run.
+        self.looking_for: Optional[ServerThread] = None
+        self.network_dice, self.delays_ms = self.dice("network"), [1]
+        self.listeners: dict[int, Any] = {}
+        self.partitioned: set[str] = set()
+        self.held_up: list[Callable[[], None]] = []
+        # Each time that a thread has waited for a peer.
+        self.calls: list[tuple[int, Step]] = []
+        # Where threads can be held back, with the server's role; where they will be; and those that were.
+        self.places: set[tuple[tuple[Line, ...], str]] = set()
+        self.trap: Optional[tuple[tuple[Line, ...], str]] = None
+        self.held_back: list[tuple[ServerThread, int]] = []
+        self.sprung_ns = 0
+        # Mistakes that are reported only if the run shows no damage, which teaches more: by their lock, or by "race".
+        self.suspicions: dict[Any, tuple[Process, Mistake]] = {}
+        # The last step of a thread that a network error ended.
+        self.ended: list[Step] = []
+        self.operations = 0
+
+    def name_servers(self, names: Sequence[str]) -> None:
+        """Say which servers the cluster has."""
+        self.servers, self.states, self.fsync_ms = names, States(names), dict.fromkeys(names, 2)
+
+    def dice(self, purpose: str) -> random.Random:
+        """Return random numbers for one purpose, independent of all others."""
+        return random.Random(f"{self.seed} {purpose}")
+
+    @property
+    def me(self) -> ServerThread:
+        """The thread that runs."""
+        return self.looking_for or self.threads[self.scheduler.current]
+
+    def is_looking(self) -> bool:
+        """Return whether the code that runs is no part of the run: a predicate, a debugger, or a crashed thread."""
+        return self.looking_for is not None or self.scheduler.current.doomed or a_debugger_is_evaluating()
+
+    def lines(self, frame: Any = None) -> tuple[Line, ...]:
+        """Return the lines of the server's file that lead to `frame`, or to the caller."""
+        frame, found, sources = frame or sys._getframe(2), [], self.sources
+        while frame is not None:
+            code = frame.f_code
+            if code.co_filename in sources and code.co_name != "<lambda>":
+                found.append((code.co_filename, frame.f_lineno))
+            frame = frame.f_back
+        return tuple(reversed(found))
+
+    def note(self, what: str, words: str, field: str = "", lines: Optional[tuple[Line, ...]] = None) -> Step:
+        """Record a step of the running thread."""
+        me = self.me
+        step = Step(me, self.lines() if lines is None else lines, what, words, field, tuple(me.locks))
+        me.process.steps.append(step)
+        return step
+
+    def count(self) -> None:
+        """Count an operation, so that a busy loop ends."""
+        self.operations += 1
+        if self.operations > MOST_AT_ONE_INSTANT and not self.is_looking():
+            self.refuse(BUSY)
+
+    def refusal(self, why: str, lines: Sequence[Line] = ()) -> CannotSimulate:
+        """Return the error for the last of `lines`, or for the line that is running."""
+        file, number = (lines or self.lines() or [(next(iter(self.sources)), 0)])[-1]
+        return CannotSimulate(f"{file}, line {number}: {why}" if number else f"{file}: {why}")
+
+    def refuse(self, why: str, lines: Sequence[Line] = ()) -> NoReturn:
+        """End the run, because a line can't be simulated."""
+        self.scheduler.fail(self.refusal(why, lines))
+
+    def fail(self, mistake: Mistake) -> NoReturn:
+        """End the run with `mistake`."""
+        self.scheduler.fail(Found(mistake))
+
+    def blame(self, mistake: Mistake, since: Optional[int] = None) -> NoReturn:
+        """End the run with a mistake of the running thread, or of the last one that we held back."""
+        explained = explain.collision(self.me, mistake, since)
+        for thread, position in sorted(self.held_back, key=lambda each: each[0] is not self.me):
+            explained = explained or explain.collision(thread, mistake, position)
+        if explained is None and "race" in self.suspicions:
+            race = self.suspicions["race"][1]
+            explained = race._replace(sentence=f"{mistake.sentence} Before that, {race.sentence}")
+        self.fail(explained or explain.alone(self.me, mistake))
+
+    def spawn(self, process: Process, label: str, run: Callable[[], Any], failed: Any) -> ServerThread:
+        """Start a thread of `process`. If it ends with an exception, call `failed` with that."""
+
+        def main() -> None:
+            try:
+                run()
+                self.end_step()
+            except Killed:
+                raise
+            except BaseException as error:
+                failed(error)
+            finally:
+                del process.threads[thread]
+
+        if len(process.threads) > MOST_THREADS and self.scheduler.current in self.threads:
+            self.refuse(f"{process.name} has over {MOST_THREADS} threads; let each of them end when its work is done")
+        task = self.scheduler.spawn(f"{process.name}/{label}", main, process)
+        thread = self.threads[task] = ServerThread(task.name, process, task, began=len(process.steps))
+        process.threads[thread] = None
+        return thread
+
+    # Waiting
+
+    def will_wait(self, what: str, words: str, peer: str = "") -> Step:
+        """Note that the running thread sleeps or calls a peer. It must not hold the lock for that (T3)."""
+        me = self.me
+        self.end_step(unless_guarded=True)
+        step = self.note(what, words, peer)
+        for lock in me.locks:
+            if lock not in self.suspicions:
+                does = "sleeps" if what == kind.SLEEP else "waits for the network"
+                text = f"{me.name} {does} while it holds the lock, so {me.process.name} can't answer in that time."
+                self.suspicions[lock] = me.process, Mistake(text, explain.holding(me), ["T3"])
+        return step
+
+    def maybe_hold_back(self, is_waking: bool = False) -> None:
+        """Stop the running thread if it is at the trap, and partition its server off, so that its term will change.
+
+        A random delay rarely lasts just that long at just that line. A new request or command has nothing to lose.
+        """
+        me = self.me
+        was_fresh, me.is_fresh = me.is_fresh, False
+        role = me.process.state and vars(me.process.state)["role"]
+        if was_fresh or not role or (is_waking and role is not Role.LEADER):
+            return
+        place = self.lines(), role.value
+        self.places.add(place)
+        # For a moment, its other threads are held wherever they are. That tries several lines at once.
+        is_victim = bool(self.held_back) and self.held_back[0][0].process is me.process
+        is_soon = (
+            is_victim and self.scheduler.now_ns < self.sprung_ns + 20 * MILLISECOND and not (is_waking or me.locks)
+        )
+        if self.trap and (is_soon or (place == self.trap and (is_victim or not self.held_back))):
+            self.sprung_ns = self.sprung_ns if self.held_back else self.scheduler.now_ns
+            self.held_back.append((me, max(explain.takes_of(me), default=me.began)))
+            self.partitioned = {me.process.name}
+            self.scheduler.park("the end of a stall", 60 * MILLISECOND if me.locks else None)
+
+    # The state
+
+    def read(self, field: str, fields: dict[str, Any]) -> None:
+        """Note that the running thread is about to read `field`."""
+        me = self.me
+        if me.is_guarded():
+            me.has_read.update(("role", "current_term", "log", "commit_index", field))
+        else:
+            self._interrupt(me)
+        if field == "voted_for":
+            self.note(kind.READ, f"sees voted_for = {fields[field]}", field)
+        else:
+            self.note(kind.READ, f"sees a {fields['role'].value} in term {fields['current_term']}", field)
+
+    def write(self, field: str, words: str) -> None:
+        """Note that the running thread is about to change `field`."""
+        me, rule = self.me, outermost_rule()
+        process = me.process
+        if me.rule is not None and me.rule is not rule:  # one step may handle several messages
+            self.end_step()
+        me.rule = rule
+        process.guards = set(me.locks) if process.guards is None else process.guards & set(me.locks)
+        if not me.is_guarded():
+            self._interrupt(me)
+        step = self.note(kind.WRITE, words, field)
+        for other in process.writers:
+            if other is not me and "race" not in self.suspicions:
+                text = f"{me.name} changes the state while {other.name} is changing it: no lock keeps them apart."
+                self.suspicions["race"] = process, Mistake(text, explain.race(other, step), ["T1"])
+        if me not in process.writers:
+            process.writers.append(me)
+
+    def _interrupt(self, me: ServerThread) -> None:
+        self.count()
+        self.scheduler.point(0)
+        if not me.locks and me not in me.process.writers:
+            self.maybe_hold_back()
+
+    def end_step(self, unless_guarded: bool = False) -> None:
+        """Check the state, if the running thread has changed it."""
+        me = self.me
+        process = me.process
+        if me in process.writers and not (unless_guarded and me.is_guarded()) and not self.is_looking():
+            process.writers.remove(me)
+            me.rule = None
+            now = self.states.box_of(process.name, process.state)
+            for finding in self.states.see(now):
+                self.blame(mistake_of(finding))
+
+    def watch(self, process: Process, server: Any) -> None:
+        """Check the state with which a server has started, and watch each use of it from now on."""
+        for finding in self.states.see_start(self.states.box_of(process.name, server.state)):
+            self.fail(mistake_of(finding))
+        process.server, process.state = server, server.state
+        for watched, mixin in ((server.state.log, WatchedLog), (server.state, WatchedState)):
+            watched.__class__ = type(type(watched).__name__, (mixin, type(watched)), {})
+
+
+def mistake_of(finding: Finding) -> Mistake:
+    """Return a finding of the checker as a mistake without a picture."""
+    return Mistake(f"{finding.sentence}.", rules=finding.rules)
+
+
+def outermost_rule() -> Any:
+    """Return the frame of the running function that handles a whole message, like `handle_request_vote`; or None."""
+    frame: Any = sys._getframe(3)
+    while frame.f_back is not None and frame.f_code.co_filename not in World.current.sources:
+        if frame.f_code.co_name.startswith("handle_"):
+            return frame
+        frame = frame.f_back
+    return None
+
+
+def watched(field: str) -> Any:
+    """Return a property that tells the world when a server's thread uses `field` of that server's state."""
+
+    def is_watched(state: Any) -> bool:
+        world = World.current
+        thread = world.threads.get(world.scheduler.current)
+        # `logging` calls __repr__ while it holds a real lock, so no other thread may run then.
+        is_own = thread is not None and thread.process.state is state
+        return is_own and sys._getframe(2).f_code.co_name != "__repr__" and not world.is_looking()
+
+    def get(state: Any) -> Any:
+        world = World.current
+        thread = world.threads.get(world.scheduler.current)
+        if thread and field not in thread.has_read and not world.looking_for and is_watched(state):
+            world.read(field, state.__dict__)
+        return state.__dict__[field]
+
+    def set_(state: Any, value: Any) -> None:
+        if vars(state).get(field) != value and is_watched(state):
+            World.current.write(field, f"{field} = {getattr(value, 'value', value)}")
+            if value is Role.LEADER:
+                World.current.states.note_votes(state)
+        vars(state)[field] = value
+
+    return property(get, set_)
+
+
+class WatchedState(State):
+    """The state of a running server."""
+
+    role, current_term, voted_for, log, commit_index = map(watched, explain.FIELDS)
+
+
+class WatchedLog(Log):
+    """The log of a running server."""
+
+    def append(self, entry: Any) -> None:
+        """Tell the world, and append `entry`."""
+        self._tell(f"appends entry {entry.index} of term {entry.term}")
+        super().append(entry)
+
+    def delete_from(self, index: int) -> None:
+        """Tell the world, and delete the entries from `index` on."""
+        self._tell(f"deletes entries from {index} on")
+        super().delete_from(index)
+
+    def _tell(self, words: str) -> None:
+        world = World.current
+        if not world.is_looking() and vars(world.me.process.state)["log"] is self:
+            role = vars(world.me.process.state)["role"]
+            world.write("log", words if role is Role.LEADER else f"{words} as a {role.value}")
