@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
+import dis
 import re
+from collections.abc import Iterator
+from types import CodeType
+from typing import Any
 
 import pytest
 from played_figures import Moment, played, printed
 
 from raft_threads.cli.paragraphs import MARGIN, WIDTH
 from raft_threads.learn.figures import FIGURES
+from raft_threads.learn.rules.find_code_and_tests import first_line_of_body
 
 
 def scene(name: str, title: str) -> Moment:
@@ -45,6 +50,24 @@ def test_leaders_do_without_their_no_op_only_where_the_figure_says_so(name: str)
     """§8: the paper's boxes in Fig. 6, 7, 8 and 12 are older than that; everywhere else our servers are as always."""
     entries = [text for moment in played(name) for server in moment.servers.values() for text in server.commands]
     assert ("no-op" in entries) != ("no-op" in FIGURES[name].apart)
+
+
+@pytest.mark.parametrize("name", FIGURES)
+def test_no_inner_function_shares_the_line_of_a_breakpoint(name: str) -> None:
+    """In a generator on that line, which lacks the names in its condition, pdb would stop whenever it comes by."""
+    for stop in printed(name)[1]:
+        function: Any = stop.function
+        line = first_line_of_body(function)
+        for code in codes_inside(function.__code__):
+            assert line not in {number for _, number in dis.findlinestarts(code)}, f"{stop.command()}: {code.co_name}"
+
+
+def codes_inside(code: CodeType) -> Iterator[CodeType]:
+    """Yield the code of all generators, lambdas and the like inside a function."""
+    for inner in code.co_consts:
+        if isinstance(inner, CodeType):
+            yield inner
+            yield from codes_inside(inner)
 
 
 # §2

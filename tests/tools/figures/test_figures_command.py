@@ -2,15 +2,11 @@
 
 from __future__ import annotations
 
-import dis
 import io
 import re
 import signal
 import subprocess
 import sys
-from collections.abc import Iterator
-from types import CodeType
-from typing import Any
 from unittest import mock
 
 import pytest
@@ -20,8 +16,6 @@ from processes import ROOT, heed_ctrl_c, send_when_it_waits
 from raft_threads import __main__ as command_line
 from raft_threads import election
 from raft_threads.learn.demo.figure_command import FigureStage
-from raft_threads.learn.figures import FIGURES
-from raft_threads.learn.rules.find_code_and_tests import first_line_of_body
 from raft_threads.learn.rules.story_player import Stop
 
 PROGRAM = [sys.executable, str(ROOT / "run_demo.py")]
@@ -68,24 +62,6 @@ def test_a_breakpoint_is_at_the_first_statement_of_its_function() -> None:
     assert (lines[int(line) - 1].strip(), condition) == ("state.current_term += 1", "state.id == 'S1'")
     line = Stop(election.grants_vote).command().rpartition(":")[2]
     assert lines[int(line) - 1].strip() == "not is_stale(state, request.term)", "`return (` comes last"
-
-
-@pytest.mark.parametrize("name", FIGURES)
-def test_no_inner_function_shares_the_line_of_a_breakpoint(name: str) -> None:
-    """In a generator on that line, which lacks the names in its condition, pdb would stop whenever it comes by."""
-    for stop in printed(name)[1]:
-        function: Any = stop.function
-        line = first_line_of_body(function)
-        for code in codes_inside(function.__code__):
-            assert line not in {number for _, number in dis.findlinestarts(code)}, f"{stop.command()}: {code.co_name}"
-
-
-def codes_inside(code: CodeType) -> Iterator[CodeType]:
-    """Yield the code of all generators, lambdas and the like inside a function."""
-    for inner in code.co_consts:
-        if isinstance(inner, CodeType):
-            yield inner
-            yield from codes_inside(inner)
 
 
 def test_a_figure_is_played_also_when_pdb_has_read_its_commands_from_a_pipe(
