@@ -8,6 +8,7 @@ import tempfile
 from pathlib import Path
 
 from raft_threads.cli.hints import for_this_place, hint, page, prog
+from raft_threads.learn.checks.exit_codes import exit_code_of
 from raft_threads.learn.your_raft.check_raft.cluster import Cluster
 from raft_threads.learn.your_raft.check_raft.faults import Faults
 from raft_threads.learn.your_raft.check_raft.report import Result
@@ -38,6 +39,11 @@ or the program could not be judged."""
 def main(argv: list[str]) -> int:
     """Run the program until something is wrong, or to the end. Print the result, and return the exit code."""
     arguments = parse(argv)
+    return exit_code_of("check-raft", lambda: run_program(arguments))
+
+
+def run_program(arguments: argparse.Namespace) -> int:
+    """Check the program that `arguments` name."""
     try:
         arguments.output.mkdir(parents=True, exist_ok=True)
         log = (arguments.output / "run.log").open("w", encoding="utf-8", errors="replace", newline="\n")
