@@ -117,7 +117,7 @@ def resumptions() -> Iterator[list[int]]:
     It stays empty outside the main thread, and on Windows, which has no such signal.
     """
     arrived: list[int] = []
-    continued = getattr(signal, "SIGCONT", None)
+    continued = signal.Signals.__members__.get("SIGCONT")
     if continued is None or threading.current_thread() is not threading.main_thread():
         yield arrived
         return

@@ -437,3 +437,14 @@ def test_a_story_stops_when_its_pager_is_closed_unless_it_is_recorded(is_recorde
     with nullcontext() if is_recorded else pytest.raises(BrokenPipeError):
         cli.perform(SCENARIOS["story"]._replace(play=play), show)
     assert bool(played) == is_recorded
+
+
+@pytest.mark.skipif(sys.platform == "win32", reason="there, only the next write finds that out")
+def test_a_pause_ends_when_the_pager_is_closed_although_nothing_is_printed() -> None:
+    reading, writing = os.pipe()
+    os.close(reading)
+    with open(writing, "w") as pipe:
+        stage = Stage("human", pipe)
+        stage.pause(3600.0)
+    with pytest.raises(BrokenPipeError):
+        stage.stop_if_unread()
