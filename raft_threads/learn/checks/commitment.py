@@ -64,8 +64,9 @@ class Commitment:
         leads = before is not None and before.leads() and now.leads() and before.term == now.term
         if leads:
             self._see_leaders_commit(before, now, entry)
-        elif before is not None and commit not in self.committed and self.first.see(before, now, entry):
-            self._see_committed(entry, now)
+        elif before is not None and commit not in self.committed and now.bounds is None:  # messages miss some commits
+            if self.first.see(before, now, entry):
+                self._see_committed(entry, now)
         newly: Optional[Entry] = entry
         differs: Optional[Entry] = None
         while newly is not None and newly.index > old:
@@ -99,6 +100,9 @@ class Commitment:
             text += "by counting replicas"
             facts.wrong(COMMITMENT, text, before, now, "F2.Leaders.4")
             return
+        if now.bounds is not None:
+            self._count_acknowledgements(now, entry, now.bounds.heard)
+            return
         others = {server for server in facts.members(now) if facts.stores(server, entry, now.term)} - {now.server}
         if facts.exact and not facts.is_majority(now, others):
             self.counted[now.server] = entry
@@ -112,6 +116,15 @@ class Commitment:
         facts.wrong(COMMITMENT, text, witness, now, "F2.Leaders.4", "F2.Leaders.3.1")
         facts.doubt_minority(now, storing, lambda later: self._stored(later, entry, now))
 
+    def _count_acknowledgements(self, now: ServerState, entry: Entry, heard: Mapping[str, int]) -> None:
+        """Check that the leader can know that a majority stores the entry."""
+        others = sorted(server for server, index in heard.items() if index >= entry.index)
+        if not self._facts.is_majority(now, [now.server, *others]):
+            told = f"only {listed(others)}" if others else "no follower"
+            text = f"{now.server} commits entry {entry.index} of term {entry.term}, but it has heard from {told} "
+            text += "that the entry is stored there"
+            self._facts.wrong(COMMITMENT, text, None, now, "F2.Leaders.4", "F2.Leaders.3.1", "F2.State.7")
+
     def _stored(self, later: ServerState, entry: Entry, moment: ServerState) -> Optional[bool]:
         """Return whether the next state of a server shows that it had `entry` at `moment`; None if the next one may."""
         is_soon = self._facts.is_soon_after(later, moment)
@@ -121,7 +134,7 @@ class Commitment:
 
     def _check_complete(self, leader: ServerState, entry: Entry, commit: ServerState, later: ServerState) -> None:
         """Check that a leader has an entry that was committed in an earlier term (§5.4)."""
-        if leader.log is not None and not leader.log.has(entry):
+        if leader.log is not None and not leader.may_have_more() and not leader.log.has(entry):
             text = f"{leader.server} leads term {leader.term} without entry {entry.index} of term {entry.term}, "
             text += f"which was committed in term {commit.term}"
             earlier = leader if later is commit else commit

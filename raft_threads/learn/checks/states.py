@@ -86,6 +86,19 @@ class Disk(NamedTuple):
     log: Entry
 
 
+class Bounds(NamedTuple):
+    """What messages leave open about a state that was derived from them. Each bound is in the server's favor.
+
+    Unless `is_whole_log`, the state's log is only what the server must have, and it may have more. It can have no
+    entries but those of the logs in `may_have`, which it was sent or has created. For a leader, `heard` has the servers
+    that may have voted for it, and the highest index that each may have acknowledged to it.
+    """
+
+    is_whole_log: bool
+    may_have: tuple[Entry, ...]
+    heard: Mapping[str, int]
+
+
 class ServerState(NamedTuple):
     """The State box of one server after a step. What is None isn't judged."""
 
@@ -110,6 +123,7 @@ class ServerState(NamedTuple):
     place: Any = None
     # Where the printed log begins, if the line says so.
     first_index: Optional[int] = None
+    bounds: Optional[Bounds] = None
 
     @property
     def stored(self) -> Optional[Entry]:
@@ -119,6 +133,10 @@ class ServerState(NamedTuple):
     def leads(self) -> bool:
         """Return whether the server thinks that it is the leader."""
         return self.role == LEADER
+
+    def may_have_more(self) -> bool:
+        """Return whether the server's log may go on after `log`."""
+        return self.bounds is not None and not self.bounds.is_whole_log
 
     def has_discarded(self, entry: Entry) -> bool:
         """Return whether a snapshot may have replaced `entry` (§7). Many programs keep a placeholder for its last."""
@@ -133,7 +151,10 @@ class ServerState(NamedTuple):
             said.append(f"snapshot up to entry {self.log.index}")
         elif self.log is not None:
             end = self.log
-            said.append(f"log up to entry {end.index} of term {end.term}" if end.term > 0 else "empty log")
+            if end.term > 0:
+                said.append(f"log {'at least ' * self.may_have_more()}up to entry {end.index} of term {end.term}")
+            elif not self.may_have_more():
+                said.append("empty log")
         if self.commit_index is not None:
             said.append(f"commit_index {self.commit_index}")
         return f"{self.server}: {', '.join(said)}"
