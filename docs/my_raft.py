@@ -52,6 +52,8 @@ class Server:
             for other in self.others:
                 fields = dict(last_log_index=len(self.log) - 1, last_log_term=self.log[-1]["term"])
                 self.send(other, "request_vote", term=self.current_term, **fields)
+            if not self.others:  # a single server is its own majority
+                self.role = "leader"
         self.reset_timer()
 
     def receive(self, sender, body):
@@ -61,6 +63,8 @@ class Server:
             getattr(self, body.pop("type"))(sender, **body)
         elif self.role == "leader":  # reads go through the log, too (§8)
             self.log.append({"term": self.current_term, "client": sender, "request": body})
+            if not self.others:
+                self.commit_index = len(self.log) - 1
         else:
             self.send(sender, "error", code=11, in_reply_to=body["msg_id"])
         while self.last_applied < self.commit_index:

@@ -210,6 +210,9 @@ FORMER_CONTENTS = {
     "garbage.spare_what_lives_long": "server.system.garbage.freeze_survivors",
     "learn.exercises.rule_or_module.run_tests.INSTALL": "learn.rules.find_pytest.INSTALL",
     "learn.site.pages.READING": "cli.former_names.READING",
+    "learn.your_raft.check_raft.cluster.SERVICES_OF_MAELSTROM": (
+        "learn.your_raft.check_raft.protocol.SERVICES_OF_MAELSTROM"
+    ),
     "network.rpc_server.Conversation": "server.network.rpc_server.ConnectionHandler",
     "proposals.*": "server.network.client_messages.*",
     "proposals.CommandFailed": "server.network.client_messages.NotExecuted",

@@ -55,7 +55,81 @@ MORE_MISTAKES = {
     "two of five are a majority": Variant({"[len(self.others) // 2]": "[-2]"}, "F2.Leaders.4", "--servers 5"),
 }
 REFUSES = 'self.send(sender, "error", code=11, in_reply_to=body["msg_id"])'
+# A follower asks the leader itself, passes the answer on, and asks again after half a second without one.
+FORWARDS = {
+    "if state != self.shown:": "if False:",  # saving the long logs would take most of the time
+    "self.shown = [], None": "self.shown, self.leader, self.asked = [], None, None, {}",
+    'self.role = "follower"\n': 'self.role, self.leader = "follower", sender\n',
+    'if "term" in body:': """for name, (due, client, request) in self.asked.items():
+            if time.monotonic() > due and self.leader:
+                self.asked[name] = time.monotonic() + 0.5, client, request
+                self.outbox.append({"src": self.id, "dest": self.leader, "body": {**request, "msg_id": name}})
+        if "in_reply_to" in body:
+            if body["in_reply_to"] in self.asked and body.get("code") != 11:
+                _, client, request = self.asked.pop(body["in_reply_to"])
+                self.send(client, **{**body, "in_reply_to": request["msg_id"]})
+        elif self.role != "leader" and sender[0] == "c":
+            self.asked[f"{sender}/{body['msg_id']}"] = 0, sender, body
+        elif "term" in body:""",
+}
+ANSWERS = 'if self.role == "leader" and term == self.current_term:'
+REMEMBERS_ANSWERS = {
+    'if type != "write" and key': """name = request["msg_id"] if client[0] == "n" else (client, request["msg_id"])
+        if name in self.store:
+            answer = self.store[name]
+        elif type != "write" and key""",
+    ANSWERS: f"self.store[name] = answer\n        {ANSWERS}",
+}
+FILLS_THE_GAP = 'self.log += [{**entries[0], "term": 1} for _ in range(len(self.log), prev_log_index + 1)]'
+# These need held messages or particular requests to show.
+SUBTLE_MISTAKES = {
+    "a command applied twice": Variant(FORWARDS, "S8.5"),
+    "votes of an old term counted": Variant(
+        {'term == self.current_term and self.role == "candidate"': 'self.role == "candidate"'}, "F2.Candidates.2"
+    ),
+    "no consistency check": Variant(
+        {"and has_prev": "and (has_prev or bool(entries))", APPENDS: f"{FILLS_THE_GAP}\n            {APPENDS}"},
+        "F2.AppendEntries.2",
+    ),
+    "entries appended twice": Variant(
+        {"if index == len(self.log) or": "if self.log.append(entry) or"}, "F2.AppendEntries.4"
+    ),
+    "a cas that always fails": Variant({'self.store[key] != request["from"]': "True"}, "F2.AllServers.1"),
+    "0 taken for an absent key": Variant({"key not in self.store": "not self.store.get(key)"}, "S8.8"),
+}
+REPLIES = 'self.send(sender, "append_entries_reply"'
+# For these, `rule` is what the explanation must say.
+STALLS = {
+    "a rejected vote restarts the timer": Variant(
+        {
+            "= sender\n            self.reset_timer()": "= sender\n        self.reset_timer()",
+            # With a new random timeout each time, the other server would soon be first.
+            "random.uniform(0.15, 0.3)": "0.3 + 0.1 * int(self.id[1:]) ** 2",
+        },
+        "never runs itself.\n   Does a rejected RequestVote restart its timer? (F2.Followers.2)",
+    ),
+    "a leader does not count itself": Variant(
+        {"sorted([len(self.log) - 1, *": "sorted([0, *"}, "Does the leader count itself? (F2.Leaders.4)"
+    ),
+    "next_index never goes back": Variant(
+        {"= matches + 1": "= max(self.next_index[sender], matches + 1)"},
+        "Does the leader move next_index back after a rejection? (F2.Leaders.3.2)",
+    ),
+    "a thread dies": Variant({"self.current_term += 1": "self.current_term += {0: 1}[self.current_term]"}, "a thread"),
+    "an answer is never sent": Variant({ANSWERS: "if False:"}, "answer the client that waits for it? (F2.Leaders.2"),
+    "a rejection is never sent": Variant(
+        {REPLIES: f"success and {REPLIES}"}, "does it skip the reply when it rejects entries? (F2.Followers.1"
+    ),
+    "an old leader restarts the timer": Variant(
+        {'"follower"\n            self.reset_timer()': '"follower"\n        self.reset_timer()'},
+        "Does a rejected AppendEntries restart the timer? (F2.Followers.2)",
+    ),
+}
+INDEXES_BY_NUMBER = {"        self.file = Path(": "        node_ids[int(node_id[1:])]\n        self.file = Path("}
 SOUND = {
+    "five servers forward and retry": Variant({**FORWARDS, **REMEMBERS_ANSWERS, **NO_STATES}, options="--servers 5"),
+    "one server": Variant({}, options="--kill --servers 1"),
+    "an array by server number": Variant(INDEXES_BY_NUMBER, options="--from-n0"),
     "as it is": Variant({}, options="--kill"),
     "four servers": Variant({}, options="--servers 4"),
     "five servers": Variant({}, options="--kill --servers 5"),
@@ -76,6 +150,42 @@ SOUND = {
         options="--kill",
     ),
 }
+SENDS = '        self.outbox.append({"src": self.id'
+RECEIVES = '        if body.get("term", 0) >'
+
+
+def on_the_wire(**shifts: int) -> dict[str, str]:
+    """Return the changes that add these numbers to fields in messages, and subtract them on arrival."""
+    shift = "        {0}.update({{name: {0}[name] {1} by for name, by in {2}.items() if name in {0}}})\n"
+    return {SENDS: shift.format("fields", "+", shifts) + SENDS, RECEIVES: shift.format("body", "-", shifts) + RECEIVES}
+
+
+ELECTED = "                self.match_index = dict.fromkeys(self.others, 0)\n"
+NO_OP = 'self.log.append({"term": self.current_term, "client": "c0", "request": dict(type="read", key=0, msg_id=0)})'
+NEXT_INDEX = "self.next_index = dict"
+# Sound programs whose messages look different.
+DIALECTS = {
+    "all indexes from 0": on_the_wire(prev_log_index=-1, last_log_index=-1, leader_commit=-1),
+    "all indexes from 2": on_the_wire(prev_log_index=1, last_log_index=1, leader_commit=1),
+    "lengths in RequestVote": on_the_wire(last_log_index=1),
+    "leader_commit counts entries": on_the_wire(prev_log_index=-1, last_log_index=-1),
+    "a no-op after next_index is set": {ELECTED: f"{ELECTED}                {NO_OP}\n"},
+    "a no-op before next_index is set": {NEXT_INDEX: f"{NO_OP}\n                {NEXT_INDEX}"},
+    "two entries at a time": {"self.log[prev + 1 :]": "self.log[prev + 1 : prev + 3]"},
+    "a follower is told only its own commits": {
+        "leader_commit=self.commit_index": "leader_commit=min(self.commit_index, self.match_index[other])"
+    },
+    "a conflict at prev_log_index is deleted at once": {
+        "        if success:\n            for": """        if term == self.current_term and not has_prev:
+            del self.log[prev_log_index:]
+        if success:
+            for"""
+    },
+    "an entry on all servers is committed": {
+        'and self.log[n]["term"] == self.current_term': """and (
+                self.log[n]["term"] == self.current_term or min(self.match_index.values()) >= n)"""
+    },
+}
 
 
 def check_raft(folder: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
@@ -84,16 +194,26 @@ def check_raft(folder: Path, *arguments: str) -> subprocess.CompletedProcess[str
     return subprocess.run(command, cwd=folder, env=environment(), capture_output=True, encoding="utf-8")
 
 
-def check_variant(variant: Variant, folder: Path, *options: str) -> subprocess.CompletedProcess[str]:
-    """Write the variant into `folder`, and run the command on it."""
+def without_states(variant: Variant) -> Variant:
+    """Return the same program without its print."""
+    return variant._replace(changes={**variant.changes, **NO_STATES})
+
+
+def program_of(variant: Variant) -> str:
+    """Return the text of the program."""
     program = (ROOT / "docs" / "my_raft.py").read_text("utf-8")
     for old, new in variant.changes.items():
         assert old in program, old
         program = program.replace(old, new)
-    (folder / "my_raft.py").write_text(program, "utf-8")
+    return program
+
+
+def check_variant(variant: Variant, folder: Path, *options: str) -> subprocess.CompletedProcess[str]:
+    """Write the variant into `folder`, and run the command on it."""
+    (folder / "my_raft.py").write_text(program_of(variant), "utf-8")
     return check_raft(folder, *variant.options.split(), *options, sys.executable, "-S", "my_raft.py")
 
 
-def rule_named(ended: subprocess.CompletedProcess[str]) -> str:
+def rule_named(output: str) -> str:
     """Return the first rule that the command has named; nothing if it has named none."""
-    return "".join(re.findall(r"Read again:\s+(\S+)", ended.stdout))
+    return "".join(re.findall(r"Read again:\s+(\S+)", output))

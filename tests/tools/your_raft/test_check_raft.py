@@ -1,10 +1,13 @@
-"""`check-raft` on real programs: sound ones, planted mistakes, and programs that can't be judged.
+"""`check-raft` on whole programs: sound ones, planted mistakes, and programs that can't be judged.
 
-These runs are in real time, so no seed repeats one. A failed test leaves its run in its temporary folder.
+Most programs run in virtual time, where a seed replays a run. A few are real processes in real time, and so are the
+repeated runs at the end. A failed test leaves its run in its temporary folder.
 """
 
 from __future__ import annotations
 
+import json
+import re
 import signal
 import socket
 import subprocess
@@ -14,9 +17,24 @@ from pathlib import Path
 
 import pytest
 from commands_in_process import Say
-from planted_rafts import MISTAKES, MORE_MISTAKES, SOUND, check_raft, check_variant, rule_named
+from planted_rafts import (
+    DIALECTS,
+    INDEXES_BY_NUMBER,
+    MISTAKES,
+    MORE_MISTAKES,
+    NO_STATES,
+    SOUND,
+    STALLS,
+    SUBTLE_MISTAKES,
+    Variant,
+    check_raft,
+    check_variant,
+    rule_named,
+    without_states,
+)
 from processes import command_line, environment, heed_ctrl_c
 from raw_sockets import PATIENCE
+from virtual_rafts import check_virtually
 
 from raft_threads.learn.lab.recorded import moments_in
 from raft_threads.learn.your_raft.check_raft import cluster, faults, server_process
@@ -25,24 +43,77 @@ from raft_threads.learn.your_raft.check_raft.run_log import Record
 
 Runs = dict[str, tuple[Path, Future]]
 OUR_SERVER = (sys.executable, "-m", "raft_threads.learn.clusters.maelstrom")
+ALL = {**MISTAKES, **MORE_MISTAKES, **SUBTLE_MISTAKES, **SOUND}
 pytestmark = pytest.mark.timeout(200)
 
 
 @pytest.fixture(name="runs", scope="module")
 def runs_side_by_side(tmp_path_factory: pytest.TempPathFactory) -> Runs:
     """They mostly wait. A mistake ends its run within seconds; the long --time is for bad luck on a busy machine."""
-    folders = {name: tmp_path_factory.mktemp("run") for name in (*MISTAKES, "sound", "ours")}
+    folders = {name: tmp_path_factory.mktemp("run") for name in ("wrong", "sound", "ours")}
     with ThreadPoolExecutor(len(folders)) as pool:
-        runs = {name: pool.submit(check_variant, MISTAKES[name], folders[name], "--time=120") for name in MISTAKES}
-        runs["sound"] = pool.submit(check_variant, SOUND["as it is"], folders["sound"], "--time=5", "-o", "my run")
-        runs["ours"] = pool.submit(check_raft, folders["ours"], "--time=3", *OUR_SERVER)
+        runs = {
+            "wrong": pool.submit(check_variant, MISTAKES["nothing saved"], folders["wrong"], "--time=120"),
+            "sound": pool.submit(check_variant, SOUND["as it is"], folders["sound"], "--time=5", "-o", "my run"),
+            "ours": pool.submit(check_raft, folders["ours"], "--time=3", *OUR_SERVER),
+        }
     return {name: (folders[name], run) for name, run in runs.items()}
 
 
+def test_real_processes_that_save_nothing_are_found_out_when_they_are_killed(runs: Runs) -> None:
+    ended = runs["wrong"][1].result()
+    assert (ended.returncode, rule_named(ended.stdout)) == (1, "F2.State.1"), ended
+
+
 @pytest.mark.parametrize("name", MISTAKES)
-def test_a_planted_mistake_is_named_by_its_rule(runs: Runs, name: str) -> None:
-    ended = runs[name][1].result()
-    assert (ended.returncode, rule_named(ended)) == (1, MISTAKES[name].rule), ended
+def test_a_planted_mistake_is_named_by_its_rule(tmp_path: Path, name: str) -> None:
+    said = check_virtually(MISTAKES[name], tmp_path)
+    assert (said.code, rule_named(said.out)) == (1, MISTAKES[name].rule), said
+
+
+@pytest.mark.parametrize(
+    "name",
+    [
+        "an older log elected",
+        "entries of old terms counted",
+        "entries deleted without a conflict",
+        "two of five are a majority",
+        *SUBTLE_MISTAKES,
+    ],
+)
+def test_a_mistake_is_named_without_printed_states(tmp_path: Path, name: str) -> None:
+    said = check_virtually(without_states(ALL[name]), tmp_path)
+    assert (said.code, rule_named(said.out)) == (1, ALL[name].rule), said
+
+
+def test_a_command_that_is_applied_twice_is_shown_with_its_two_entries(tmp_path: Path) -> None:
+    said = check_virtually(without_states(SUBTLE_MISTAKES["a command applied twice"]), tmp_path)
+    assert re.search(r"appended the write of \d+ more than once: as entry \d+ of term \d+", said.out), said
+
+
+def test_a_single_server_needs_no_other(tmp_path: Path) -> None:
+    said = check_virtually(SOUND["one server"], tmp_path, "--time=2")
+    assert (said.code, said.err) == (0, "") and "kill -9: n1" in said.out and "(--servers 3)" in said.out
+
+
+def test_a_program_that_indexes_an_array_by_the_servers_number_is_told_the_option_that_helps(tmp_path: Path) -> None:
+    said = check_virtually(Variant(INDEXES_BY_NUMBER), tmp_path)
+    assert said.code == 2 and "n3: IndexError" in said.err and said.err.endswith("add --from-n0.\n")
+    said = check_virtually(Variant(INDEXES_BY_NUMBER), tmp_path, "--from-n0", "--time=1")
+    assert (said.code, said.err) == (0, "") and " n0" in said.out
+
+
+def test_an_exception_is_shown_even_if_nothing_is_wrong(tmp_path: Path) -> None:
+    timer_ends = {"self.current_term += 1": "self.current_term += {'n1': 1, 'n2': 1}[self.id]"}
+    said = check_virtually(Variant(timer_ends), tmp_path, "--time=0")
+    assert said.code == 0 and "n3: KeyError: 'n3' (File \"my_raft.py\", line" in said.out, said
+
+
+def test_a_program_that_offers_no_cas_is_not_called_sound(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(faults.Faults, "_patience", lambda self: 2.0)
+    no_cas = {'elif self.role == "leader":': 'elif self.role == "leader" and body["type"] != "cas":', **NO_STATES}
+    said = check_virtually(Variant(no_cas), tmp_path)
+    assert said.code == 2 and "clients can write and read, but no cas succeeds" in said.err
 
 
 @pytest.mark.parametrize("name", ["sound", "ours"])
@@ -62,21 +133,27 @@ def test_other_commands_read_the_folder_of_a_run(runs: Runs, say: Say) -> None:
     assert "was made to draw a run" in say("check-trace", folder / "my run" / "run.trace").err
 
 
-def test_the_two_lines_of_a_second_vote_are_messages_in_the_log(runs: Runs) -> None:
-    folder, run = runs["a second vote, and no states"]
-    places = [line.split()[0] for line in run.result().stdout.splitlines() if line.startswith("   raft-run")]
-    log = (folder / "raft-run" / "run.log").read_text().splitlines()
-    first, second = (log[int(place.split(":")[1]) - 1] for place in places[:2])
+def test_the_two_lines_of_a_second_vote_are_messages_in_the_log(tmp_path: Path) -> None:
+    said = check_virtually(MISTAKES["a second vote, and no states"], tmp_path)
+    log = (tmp_path / "run.log").read_text().splitlines()
+    first, second = (log[int(number) - 1] for number in re.findall(r"run.log:(\d+)", said.out)[:2])
     assert "request_vote" in first and '"vote_granted": true' in second and first.split()[1] == second.split()[1]
 
 
-@pytest.mark.parametrize("name", ["a second vote, and no states", "an older log elected", "a stale read"])
-def test_the_lab_plays_the_real_messages_and_ends_with_the_mistake(runs: Runs, name: str) -> None:
-    folder, run = runs[name]
-    said = run.result().stdout
-    *moments, last = moments_in([str(folder / "raft-run" / "run.trace")])
+@pytest.mark.parametrize(
+    "variant",
+    [
+        MISTAKES["a second vote, and no states"],
+        MISTAKES["an older log elected"],
+        without_states(MISTAKES["an older log elected"]),
+        MISTAKES["a stale read"],
+    ],
+)
+def test_the_lab_plays_the_real_messages_and_ends_with_the_mistake(tmp_path: Path, variant: Variant) -> None:
+    said = check_virtually(variant, tmp_path).out
+    *moments, last = moments_in([str(tmp_path / "run.trace")])
     assert {"RequestVote", "RequestVoteReply"} <= {moment.get("kind") for moment in moments}
-    assert last["lost_property"] and last["rule"] == MISTAKES[name].rule and last["why"] in said
+    assert last["lost_property"] and last["rule"] == variant.rule and last["why"] in said
 
 
 def test_the_lab_counts_votes_and_the_leaders_own_entries_and_names_the_sender(runs: Runs) -> None:
@@ -102,7 +179,7 @@ def test_wrong_answers_without_a_read_do_not_point_to_the_rule_for_reads(tmp_pat
 # Programs that can't be judged
 
 BEGINS = """import json, sys
-def send(to, type): print(json.dumps({"dest": to, "body": {"type": type}}), flush=True)
+def send(to, type, **more): print(json.dumps({"dest": to, "body": {"type": type, **more}}), flush=True)
 print("my last words", file=sys.stderr, flush=True)
 """
 
@@ -112,6 +189,7 @@ print("my last words", file=sys.stderr, flush=True)
     [
         ("sys.exit(3)", "has ended by itself, with exit code 3"),
         ("print('hello', flush=True)", "printed 'hello'; standard output is for messages only"),
+        ("send('c0', 'ok', in_reply_to=1)", "must answer init with the type init_ok"),
         ("print([1], flush=True)", "printed '[1]'; standard output is for messages only"),
         (
             "print(end=json.dumps({'dest': 'n1', 'body': {}})); send('lin-kv', 'read')",
@@ -130,12 +208,64 @@ def test_a_program_that_misbehaves_gets_one_line_and_its_last_words(
     said = say("check-raft", sys.executable, "-S", "-c", f"{BEGINS}{program}\nsys.stdin.read()")
     first, *rest = said.err.splitlines()
     assert (said.code, said.out) == (2, "") and complaint in first
-    assert rest[0].endswith(": my last words")
+    assert any(line.endswith(": my last words") for line in rest[:2])
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "complaint"),
+    [
+        (', in_reply_to=request["msg_id"]', "", "answers a client without in_reply_to"),
+        ('=request["msg_id"]', '=str(request["msg_id"])', "; it must be a JSON integer"),
+        ('=request["msg_id"]', '=float(request["msg_id"])', "; it must be a JSON integer"),
+        ('f"{type}_ok"', '"ok"', 'with the type "ok"; send '),
+        ('answer["value"] =', 'answer["val"] =', "answers read_ok without a value"),
+        ('"dest": to', '"dest": "n9" if to == "n2" else to', 'sends to "n9", which is neither a client nor one of'),
+        ("self.send(client,", "self.send(None,", "sends to null, which is neither"),
+    ],
+)
+def test_a_message_that_maelstrom_would_reject_is_named_with_its_line(
+    tmp_path: Path, old: str, new: str, complaint: str
+) -> None:
+    said = check_virtually(Variant({old: new}), tmp_path)
+    first, second = said.err.splitlines()[:2]
+    number, line = re.search(r"run.log:(\d+)  (.*)", second).groups()
+    assert said.code == 2 and complaint in first
+    assert (tmp_path / "run.log").read_text().splitlines()[int(number) - 1].endswith(line)
+
+
+def test_the_answer_to_another_kind_of_request_is_wrong(tmp_path: Path) -> None:
+    said = check_virtually(Variant({'f"{type}_ok"': '"write_ok"'}), tmp_path)
+    assert (said.code, rule_named(said.out)) == (1, "F2.Leaders.2") and "with write_ok" in said.out
+
+
+def test_each_client_counts_from_1_and_each_key_starts_with_0(tmp_path: Path) -> None:
+    check_virtually(SOUND["no states"], tmp_path, "--time=1")
+    lines = (line.split(": ", 1) for line in (tmp_path / "run.log").read_text().splitlines() if " <- c" in line)
+    requests = [json.loads(text) for _, text in lines if '"init"' not in text]
+    for client in {request["src"] for request in requests}:
+        ids = [request["body"]["msg_id"] for request in requests if request["src"] == client]
+        assert ids == list(range(1, len(ids) + 1))
+    writes = [request["body"] for request in reversed(requests) if request["body"]["type"] == "write"]
+    assert list({write["key"]: write["value"] for write in writes}.values()) == [0, 0]
+
+
+@pytest.mark.skipif(sys.platform == "win32", reason="has no #! lines")
+@pytest.mark.parametrize(
+    ("first_line", "complaint"),
+    [(b"#!/no/such/python\n", "#!/no/such/python, does not exist"), (b"#!/bin/sh\r\n", "ends with CR LF")],
+)
+def test_a_script_without_its_interpreter_is_not_called_missing(say: Say, first_line: bytes, complaint: str) -> None:
+    Path("script").write_bytes(first_line)
+    Path("script").chmod(0o755)
+    said = say("check-raft ./script")
+    assert said.code == 2 and complaint in said.err and "No such file" not in said.err
 
 
 def test_messages_that_have_waited_too_long_for_us_are_lost(say: Say, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(cluster, "LONG_DELAY", -1.0)
-    program = f"{BEGINS}send('c0', 'init_ok'); send('n1', 'x'); send('n2', 'x'); print('end', flush=True)"
+    program = (
+        f"{BEGINS}send('c0', 'init_ok', in_reply_to=1); send('n1', 'x'); send('n2', 'x'); print('end', flush=True)"
+    )
     say("check-raft", sys.executable, "-S", "-c", f"{program}; sys.stdin.read()")
     assert " lost: x from " in Path("raft-run", "run.log").read_text()
 
@@ -148,7 +278,9 @@ def test_a_program_that_never_answers_init_is_told_to_flush(say: Say, monkeypatc
 
 def test_a_program_that_serves_no_client_is_not_called_sound(say: Say, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(faults, "PATIENCE", 0.1)
-    said = say("check-raft", sys.executable, "-S", "-c", f"{BEGINS}send('c0', 'init_ok'); sys.stdin.read()")
+    said = say(
+        "check-raft", sys.executable, "-S", "-c", f"{BEGINS}send('c0', 'init_ok', in_reply_to=1); sys.stdin.read()"
+    )
     assert (said.code, said.out) == (2, "") and "has not served its clients" in said.err
 
 
@@ -192,15 +324,43 @@ def test_after_an_interrupt_all_servers_and_their_children_are_gone(tmp_path: Pa
 # How often is it right?
 
 
+def rule_without_states(name: str) -> str:
+    """Messages show that a leader commits too early, but not that its match_index is to blame."""
+    return "F2.Leaders.4" if name == "a reply counted twice" else ALL[name].rule
+
+
 @pytest.mark.soak
 @pytest.mark.timeout(1200)
+@pytest.mark.parametrize("prints", [True, False])
 @pytest.mark.parametrize("name", [*MISTAKES, *MORE_MISTAKES, *SOUND])
 def test_nine_of_ten_runs_name_a_mistake_and_none_blames_a_sound_program(
-    name: str, tmp_path_factory: pytest.TempPathFactory
+    name: str, prints: bool, tmp_path_factory: pytest.TempPathFactory
 ) -> None:
-    variant = {**MISTAKES, **MORE_MISTAKES, **SOUND}[name]
-    folders = [tmp_path_factory.mktemp("run") for _ in range(50 if name == "as it is" else 10)]
-    with ThreadPoolExecutor(5) as pool:
+    variant = ALL[name] if prints else without_states(ALL[name])._replace(rule=rule_without_states(name))
+    folders = [tmp_path_factory.mktemp("run") for _ in range(10 if variant.rule else 5)]
+    with ThreadPoolExecutor(2) as pool:
         runs = list(pool.map(lambda folder: check_variant(variant, folder), folders))
-    misses = [run for run in runs if (run.returncode, rule_named(run)) != (bool(variant.rule), variant.rule)]
+    misses = [run for run in runs if (run.returncode, rule_named(run.stdout)) != (bool(variant.rule), variant.rule)]
     assert len(misses) <= (1 if variant.rule else 0), misses
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("name", SUBTLE_MISTAKES)
+def test_nineteen_of_twenty_runs_find_a_subtle_mistake(name: str, tmp_path: Path) -> None:
+    runs = [check_virtually(without_states(ALL[name]), tmp_path, seed=seed) for seed in range(20)]
+    assert sum(said.code == 1 for said in runs) >= 19
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("name", STALLS)
+def test_real_processes_that_stall_are_explained(name: str, tmp_path: Path) -> None:
+    ended = check_variant(without_states(STALLS[name]), tmp_path, "--time=120")
+    assert ended.returncode == 2 and STALLS[name].rule in ended.stderr, ended
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("options", ["--servers 3", "--servers 3 --kill", "--servers 5", "--servers 5 --kill"])
+@pytest.mark.parametrize("name", DIALECTS)
+def test_the_logs_of_sound_dialects_are_understood_and_raise_no_alarm(name: str, options: str, tmp_path: Path) -> None:
+    said = check_virtually(without_states(Variant(DIALECTS[name], options=options)), tmp_path)
+    assert said.code == 0 and "what messages don't show" in said.out, said

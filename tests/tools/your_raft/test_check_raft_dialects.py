@@ -152,7 +152,7 @@ def test_a_reply_that_is_counted_twice_is_the_cause_of_the_commit_that_follows(r
 
 
 def is_linearizable(to_write: Body, to_read: Body) -> bool:
-    """Return the verdict if a write of 1, and then a read, get these answers."""
+    """Return the verdict if a write of 0, and then a read, get these answers."""
     clients = Clients()
     for f, answer in (("write", to_write), ("read", to_read)):
         client, request = clients.ask(f, 0, 0.0)
@@ -162,10 +162,22 @@ def is_linearizable(to_write: Body, to_read: Body) -> bool:
 
 @pytest.mark.parametrize(("code", "may"), [(0, True), (13, True), (1000, True), (None, True), (11, False), (14, False)])
 def test_a_write_may_take_effect_after_an_error_unless_its_code_is_definite(code: int, may: bool) -> None:
-    assert is_linearizable({"type": "error", "code": code}, {"type": "read_ok", "value": 1.0}) == may
+    assert is_linearizable({"type": "error", "code": code}, {"type": "read_ok", "value": 0.0}) == may
     assert is_linearizable({"type": "error", "code": code}, {"type": "error", "code": 20})
 
 
 @pytest.mark.parametrize("answer", [{"type": "error", "code": 20}, {"type": "read_ok", "value": [1]}])
 def test_a_read_must_find_what_was_written(answer: Body) -> None:
     assert not is_linearizable({"type": "write_ok"}, answer)
+
+
+@pytest.mark.parametrize(("read_afterwards", "is_kept"), [(0, True), (None, False)])
+def test_a_failed_cas_counts_only_if_its_value_is_seen_before_and_afterwards(
+    read_afterwards: Any, is_kept: bool
+) -> None:
+    clients = Clients()
+    answers = {"write": {"type": "write_ok"}, "cas": {"type": "error", "code": 22}}
+    for f, answer in {**answers, "read": {"type": "read_ok", "value": read_afterwards}}.items():
+        client, request = clients.ask(f, 0, 0.0)
+        clients.answer(client, {**answer, "in_reply_to": request["msg_id"]}, 0.0)
+    assert ("cas" in [operation.f for operation in clients.history().operations()]) == is_kept

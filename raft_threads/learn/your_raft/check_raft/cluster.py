@@ -18,25 +18,38 @@ from contextlib import suppress
 from itertools import count
 from pathlib import Path
 from queue import Empty, SimpleQueue
-from typing import Any, Callable, NoReturn, Optional
+from typing import Any, Callable, NamedTuple, NoReturn, Optional
 
 from raft_threads.learn.checks.histories import CAS, READ, WRITE
+from raft_threads.learn.checks.properties import LINEARIZABILITY
 from raft_threads.learn.your_raft.check_raft.clients import Clients
-from raft_threads.learn.your_raft.check_raft.recognize_rpcs import Messages, Rpc
+from raft_threads.learn.your_raft.check_raft.protocol import wrong_answer, wrong_destination, wrong_reply_to
+from raft_threads.learn.your_raft.check_raft.recognize_rpcs import Messages, kind_of
 from raft_threads.learn.your_raft.check_raft.run_log import Record
 from raft_threads.learn.your_raft.check_raft.server_process import NotJudged, Process
-from raft_threads.messages import RequestVote
+from raft_threads.learn.your_raft.check_raft.traffic import ARRIVED, SENT, Message
+from raft_threads.learn.your_raft.report_broken_rule import Mistake
 from raft_threads.server.events import events
 from raft_threads.server.events.environment import Link, LinksCut, LinksHealed, MessageLost, links_between
 from raft_threads.server.system.signals import signals_held
+from raft_threads.server.system.streams import printable
 
 # A message takes up to DELAY seconds. Some take up to LONG_DELAY, so that others overtake them, and some are lost.
 DELAY, LONG_DELAY = 0.01, 0.3
 LATE, LOST = 0.05, 0.02
 # Each server gets a client's request about every PACE seconds. While it is silent, up to SLOWEST times less often.
 PACE, SLOWEST = 0.06, 12
-SERVICES_OF_MAELSTROM = ("lin-kv", "seq-kv", "lww-kv", "lin-tso")
+# What clients choose from, unless a fault says otherwise.
+OPERATIONS = (READ, READ, WRITE, WRITE, CAS)
 _decode = json.JSONDecoder().raw_decode
+
+
+class Packet(NamedTuple):
+    """A message in flight, as we understand it and as it was sent. It can reach only the `process` that ran then."""
+
+    message: Message
+    envelope: dict[str, Any]
+    process: Optional[Process]
 
 
 class Cluster:
@@ -48,16 +61,24 @@ class Cluster:
         self.has_restarted = self._is_behind = False
         self.clients, self.messages = Clients(), Messages()
         self.delay, self.pace = DELAY, PACE
-        self.holds_votes = self.clients_pause = False
-        self._held: list[tuple[Any, ...]] = []
+        self.clients_pause = False
+        # By server: what clients ask of it, if not all OPERATIONS.
+        self.operations: dict[str, Sequence[str]] = {}
+        # While there are keys here, clients only read them.
+        self.unread: list[int] = []
+        # A message for which this is true waits in the network until it is released.
+        self.holds: Optional[Callable[[Message], object]] = None
+        self._held: list[Packet] = []
         # Since the latest cut: how many messages each server has sent, and the executed requests with their servers.
         self.sent: Counter[str] = Counter()
         self.served: list[tuple[str, dict[str, Any]]] = []
-        self._asked: dict[str, tuple[str, dict[str, Any]]] = {}
+        self._asked: dict[tuple[str, int], tuple[str, dict[str, Any]]] = {}
         # How many requests each server has got since it last answered one.
         self._unanswered: Counter[str] = Counter()
-        # While there are keys here, clients only read them.
-        self.unread: list[int] = []
+        # The first answer that is meant for another kind of request, with its time.
+        self.mixed_up: Optional[tuple[Mistake, float]] = None
+        # The first answer that fits no request, and when we last dropped a message because we had fallen behind.
+        self.stray_answer, self.behind_at = "", -1.0
         self._cut: tuple[Link, ...] = ()
         self._output: SimpleQueue[tuple[Process, str, float]] = SimpleQueue()
         # By default, a scheduler gives up the processor after each action. On a busy machine, we would fall behind.
@@ -74,10 +95,15 @@ class Cluster:
         """Forward messages until `is_done()`, for so many seconds at most. Return whether it is done."""
         end = self.record.now() + seconds
         while not is_done() and self.record.now() < end:
-            with suppress(Empty):
-                first = self._output.get(timeout=self._timers.run(blocking=False))
-                self._forward([first, *(self._output.get() for _ in range(min(1000, self._output.qsize())))])
+            self._forward(self.await_output(self._timers.run(blocking=False) or 0.0))
         return bool(is_done())
+
+    def await_output(self, seconds: float) -> list[tuple[Process, str, float]]:
+        """Return the lines that servers have printed, with their times. Wait so long at most for the first one."""
+        with suppress(Empty):
+            first = self._output.get(timeout=seconds)
+            return [first, *(self._output.get() for _ in range(min(1000, self._output.qsize())))]
+        return []
 
     def _forward(self, lines: list[tuple[Process, str, float]]) -> None:
         for process in {process for process, _, _ in lines} & set(self.running.values()):
@@ -94,8 +120,12 @@ class Cluster:
         """Start a server. It gets no other message until it has answered `init`."""
         self.has_restarted |= (self.disks / name).exists()
         with signals_held():
-            self.running[name] = Process(name, self._command, self.disks, self._output)
+            self.running[name] = self.new_process(name)
         self._request("c0", name, {"type": "init", "msg_id": 1, "node_id": name, "node_ids": self.names})
+
+    def new_process(self, name: str) -> Process:
+        """Start the program."""
+        return Process(name, self._command, self.disks, self._output)
 
     def kill(self, names: Collection[str]) -> None:
         """Kill servers. The messages on their way to them are lost."""
@@ -111,6 +141,10 @@ class Cluster:
         self._hear(process)
         raise NotJudged(problem + process.last_words())
 
+    def _reject(self, process: Process, problem: str, line: str) -> NoReturn:
+        """End the run at a message that breaks the protocol."""
+        self.give_up(process, f"{process.name} {problem}\n   {self.record.place()}  {printable(line[:200])}")
+
     def _hear(self, process: Process) -> None:
         for line in process.new_errors():
             self.record.hear(process.name, line)
@@ -124,99 +158,147 @@ class Cluster:
 
     # The network
 
-    def cut(self, *parts: Collection[str]) -> None:
-        """Cut the links between these parts, and repair all others."""
-        before, self._cut = self._cut, links_between(parts)
+    def cut(self, *parts: Collection[str], but: Collection[Link] = ()) -> None:
+        """Cut the links between these parts, `but` for some in one direction. Repair all others."""
+        before, self._cut = self._cut, tuple(link for link in links_between(parts) if link not in but)
         for kind, links in ((LinksHealed, before), (LinksCut, self._cut)):
             if links:
                 self.record.draw(kind, None, links)
         self.sent, self.served, self._asked, self._unanswered = Counter(), [], {}, Counter()
 
-    def release_votes(self) -> None:
-        """End `holds_votes`: the RequestVotes and their replies continue on their way."""
-        self.holds_votes = False
+    def held(self) -> list[Message]:
+        """Return the messages that wait in the network."""
+        return [packet.message for packet in self._held]
+
+    def release(self, which: Callable[[Message], object] = bool, within: float = DELAY) -> None:
+        """Let held messages arrive `within` so many seconds, even over a link that was cut behind them."""
+        held, self._held = self._held, []
+        for packet in held:
+            if which(packet.message):
+                self.after(random.uniform(0, within), self._deliver, packet)
+            else:
+                self._held.append(packet)
+
+    def lose_held(self) -> None:
+        """Drop the messages that are still held."""
         while self._held:
-            self.after(random.uniform(0, DELAY), self._deliver, *self._held.pop())
+            self._lose(self._held.pop().message)
 
     def _read(self, process: Process, line: str) -> None:
         while line:  # two threads may print into one line
             try:
-                message, end = _decode(line)
-                receiver, body = str(message["dest"]), {**message["body"]}
+                envelope, end = _decode(line)
+                receiver, body = str(envelope["dest"]), {**envelope["body"]}
             except (ValueError, KeyError, TypeError, RecursionError):
                 hint = "standard output is for messages only, so log on standard error"
                 self.give_up(process, f"{process.name} printed {line[:100]!r}; {hint}")
-            self.record.write(f"{process.name} -> {receiver}: {line[:end]}")
-            self._route(process, receiver, body, message)
+            self.record.write(f"{process.name} -> {printable(receiver)}: {line[:end]}")
+            if receiver == process.name:
+                self._put(process, envelope)
+            elif receiver in self.names:
+                self._send(process.name, receiver, envelope)
+            elif self.clients.is_client(receiver):
+                self._answer(process, receiver, body, line[:end])
+            else:
+                self._reject(process, wrong_destination(envelope["dest"], self.names), line[:end])
             line = line[end:].lstrip()
 
-    def _route(self, process: Process, receiver: str, body: dict[str, Any], message: dict[str, Any]) -> None:
-        sender = process.name  # "src" may be a client whose request the server passes on
-        if receiver in SERVICES_OF_MAELSTROM:
-            self.give_up(process, f"{sender} asks Maelstrom's service {receiver}; here, servers have only each other")
-        elif receiver == sender:
-            self._put(process, message)
-        elif receiver in self.names:
-            self._send(sender, receiver, message)
-        elif body.get("type") == "init_ok":
-            process.is_ready = True
-        else:
-            self._answer(receiver, body)
-
-    def _send(self, sender: str, receiver: str, message: dict[str, Any]) -> None:
+    def _send(self, sender: str, receiver: str, envelope: dict[str, Any]) -> None:
         self.sent[sender] += 1
-        rpc = self.messages.read(sender, receiver, message["body"]) if message.get("src") == sender else None
-        if rpc is not None:
+        # "src" may be a client whose request the server passes on.
+        message = self.messages.describe(sender, receiver, envelope["body"], envelope.get("src") != sender)
+        self.record.note(SENT, message)
+        if rpc := message.rpc:
             self.record.deduce(sender, rpc.request.term, **rpc.shows())
             kind = events.ReplySent if rpc.reply else events.MessageSent
             self.record.draw(kind, sender, receiver, *filter(None, rpc))
         if self._is_behind:
-            self._deliver((sender, receiver), None, message, rpc)
+            self.behind_at = self.record.now()
+            self._lose(message)
         else:
             delay = random.uniform(0, LONG_DELAY if random.random() < LATE else self.delay)
-            self.after(delay, self._deliver, (sender, receiver), self.running.get(receiver), message, rpc)
+            self.after(delay, self._travel, Packet(message, envelope, self.running.get(receiver)))
 
-    def _deliver(self, link: Link, process: Optional[Process], message: dict[str, Any], rpc: Optional[Rpc]) -> None:
-        sender, receiver = link
-        is_lost = link in self._cut or process is not self.running.get(receiver) or random.random() < LOST
-        if self.holds_votes and rpc is not None and isinstance(rpc.request, RequestVote):
-            self._held.append((link, process, message, rpc))
-        elif process is not None and process.is_ready and not is_lost:
-            self._put(process, message)
-            if rpc is not None:
-                kind = events.ReplyReceived if rpc.reply else events.MessageReceived
-                self.record.draw(kind, receiver, sender, *filter(None, rpc))
+    def _travel(self, packet: Packet) -> None:
+        message = packet.message
+        if self.holds is not None and self.holds(message):
+            self._held.append(packet)
+        elif (message.sender, message.receiver) in self._cut or random.random() < LOST:
+            self._lose(message)
         else:
-            self.record.write(f"lost: {message['body'].get('type')} from {sender} to {receiver}")
-            if rpc is not None:
-                self.record.draw(MessageLost, None, *link, 0, rpc.reply or rpc.request, "the network")
+            self._deliver(packet)
 
-    def _put(self, process: Process, message: dict[str, Any]) -> None:
-        line = json.dumps({**message, "id": next(self._ids)})
-        self.record.write(f"{process.name} <- {message.get('src')}: {line}")
+    def _deliver(self, packet: Packet) -> None:
+        message, envelope, process = packet
+        if process is None or process is not self.running.get(message.receiver) or not process.is_ready:
+            self._lose(message)
+            return
+        self._put(process, envelope)
+        self.record.note(ARRIVED, message)
+        if rpc := message.rpc:
+            kind = events.ReplyReceived if rpc.reply else events.MessageReceived
+            self.record.draw(kind, message.receiver, message.sender, *filter(None, rpc))
+
+    def _lose(self, message: Message) -> None:
+        link, rpc = (message.sender, message.receiver), message.rpc
+        self.record.write(f"lost: {message.kind} from {message.sender} to {message.receiver}")
+        if rpc is not None:
+            self.record.draw(MessageLost, None, *link, 0, rpc.reply or rpc.request, "the network")
+
+    def _put(self, process: Process, envelope: dict[str, Any]) -> None:
+        line = json.dumps({**envelope, "id": next(self._ids)})
+        self.record.write(f"{process.name} <- {envelope.get('src')}: {line}")
         process.input.put(f"{line}\n".encode())
 
     # Clients
 
     def _request(self, client: str, server: str, body: dict[str, Any]) -> None:
         self._put(self.running[server], {"src": client, "dest": server, "body": body})
+        self.record.note(ARRIVED, Message(client, server, body["type"], is_for_clients=True))
 
     def _ask(self, server: str) -> None:
         """Send a server its next request. Clients also reach a server that is cut off: that shows stale reads."""
         # A leader that is cut off sends all its new entries again and again. Don't let them become many.
         is_due = random.randrange(max(1, min(SLOWEST, self._unanswered[server] ** 2 // 4))) == 0
         if is_due and server in self.running and self.running[server].is_ready and not self.clients_pause:
-            f = READ if self.unread else random.choice((READ, READ, WRITE, WRITE, CAS))
+            f = READ if self.unread else random.choice(self.operations.get(server, OPERATIONS))
             client, body = self.clients.ask(f, random.choice(self.unread or self.clients.keys[-1:]), self.record.now())
-            self._asked[str(body["msg_id"])] = server, body
+            self._asked[client, body["msg_id"]] = server, body
             self._request(client, server, body)
             self._unanswered[server] += 1
         self.after(random.uniform(0, 2 * self.pace), self._ask, server)
 
-    def _answer(self, client: str, body: dict[str, Any]) -> None:
-        asked = self._asked.pop(str(body.get("in_reply_to")), None)
+    def _answer(self, process: Process, client: str, body: dict[str, Any], line: str) -> None:
+        self.record.note(SENT, Message(process.name, client, kind_of(body), is_for_clients=True))
+        if problem := wrong_reply_to(body):
+            self._reject(process, problem, line)
+        if client == "c0":
+            self._answers_init(process, body, line)
+            return
+        self._check_answer(process, client, body, line)
+        asked = self._asked.pop((client, body["in_reply_to"]), None)
         if asked is not None:
             self._unanswered[asked[0]] = 0
         if self.clients.answer(client, body, self.record.now()) and asked is not None:
             self.served.append(asked)
             self.unread = [key for key in self.unread if key != asked[1]["key"]]
+
+    def _answers_init(self, process: Process, body: dict[str, Any], line: str) -> None:
+        if not process.is_ready:
+            if body.get("type") != "init_ok" or body["in_reply_to"] != 1:
+                self._reject(process, "must answer init with the type init_ok and with in_reply_to 1", line)
+            process.is_ready = True
+
+    def _check_answer(self, process: Process, client: str, body: dict[str, Any], line: str) -> None:
+        """Like Maelstrom's clients, ignore an answer for which no request waits."""
+        request = self.clients.request_of(client, body["in_reply_to"])
+        shown = f"{self.record.place()}  {printable(line[:200])}"
+        if not self.clients.has_asked(client, body["in_reply_to"]):
+            self.stray_answer = self.stray_answer or shown
+        elif request and body.get("type") in [f"{f}_ok" for f in OPERATIONS if f != request]:
+            sentence = f"{process.name} answers a {request} with {body['type']}. Has another leader's entry taken the "
+            sentence += "index at which the client was waiting?"
+            mistake = Mistake(LINEARIZABILITY, sentence, [shown], ["F2.Leaders.2"])
+            self.mixed_up = self.mixed_up or (mistake, self.record.now())
+        elif request and (problem := wrong_answer(request, body)):
+            self._reject(process, problem, line)

@@ -11,17 +11,22 @@ from raft_threads.cli.hints import for_this_place, hint, page, prog
 from raft_threads.learn.checks.exit_codes import exit_code_of
 from raft_threads.learn.your_raft.check_raft.cluster import Cluster
 from raft_threads.learn.your_raft.check_raft.faults import Faults
+from raft_threads.learn.your_raft.check_raft.protocol import FROM_N0, may_expect_n0
 from raft_threads.learn.your_raft.check_raft.report import Result
 from raft_threads.learn.your_raft.check_raft.run_log import Record
 from raft_threads.learn.your_raft.check_raft.server_process import NotJudged
 from raft_threads.learn.your_raft.check_trace_command import BROKEN, NOT_JUDGED, SOUND
 from raft_threads.learn.your_raft.read_printed_lines import BadLines
+from raft_threads.learn.your_raft.report_broken_rule import points
 from raft_threads.server.system.platforms import to_type
 from raft_threads.server.system.running_time import CLOCK
 from raft_threads.server.system.signals import interrupted_once
 from raft_threads.server.system.streams import complaint_about
 
 LONGEST_RUN = 120
+# Of two servers, none can be cut off without stopping the other.
+SIZES = (1, 3, 4, 5, 6, 7)
+OUR_OPTIONS = ("--servers", "--from-n0", "--time", "--kill", "-o")
 # A server may print one step in two lines. So a mistake ends the run only when it is so many seconds old.
 SETTLED = 0.2
 PURPOSE = """\
@@ -48,7 +53,7 @@ def run_program(arguments: argparse.Namespace) -> int:
         arguments.output.mkdir(parents=True, exist_ok=True)
         log = (arguments.output / "run.log").open("w", encoding="utf-8", errors="replace", newline="\n")
         with interrupted_once(), log, tempfile.TemporaryDirectory(prefix="check-raft-") as disks:
-            record = Record([f"n{number + 1}" for number in range(arguments.servers)], log)
+            record = Record(server_names(arguments), log)
             with record.clock.watching(), CLOCK.watching():
                 return check(Cluster(arguments.program, Path(disks), record), arguments)
     except (BadLines, OSError) as error:
@@ -65,7 +70,8 @@ def parse(argv: list[str]) -> argparse.Namespace:
         prog("check-raft"), usage, purpose, examples, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     add = parser.add_argument
-    add("--servers", type=int, default=3, choices=range(3, 8), metavar="N", help="3 to 7 servers (default: 3)")
+    add("--servers", type=int, default=3, choices=SIZES, metavar="N", help="1 server, or 3 to 7 (default: 3)")
+    add("--from-n0", action="store_true", help="name the servers n0, n1, ... as Maelstrom does, not n1, n2, ...")
     add("--time", type=float, default=25, metavar="S", help="begin new faults for S seconds (default: 25)")
     add("--kill", action="store_true", help="kill servers, too: they must save their state in $RAFT_FOLDER")
     add("-o", "--output", type=Path, default="raft-run", metavar="FOLDER", help="for the run (default: raft-run)")
@@ -73,13 +79,19 @@ def parse(argv: list[str]) -> argparse.Namespace:
     arguments = parser.parse_args(argv)
     if arguments.program[:1] == ["--"]:
         del arguments.program[0]
-    elif late := [word for word in arguments.program if word.split("=")[0] in ("--servers", "--time", "--kill", "-o")]:
+    elif late := [word for word in arguments.program if word.split("=")[0] in OUR_OPTIONS]:
         parser.error(f"put {late[0]} before the program; if it is the program's own option, put -- before the program")
     if not arguments.program:
         parser.error(f"name the program to run, like ./my-raft, or {example}")
     if not 0 <= arguments.time <= LONGEST_RUN:
         parser.error(f"--time is 0 to {LONGEST_RUN} seconds, not {arguments.time:g}; for more, run it several times")
     return arguments
+
+
+def server_names(arguments: argparse.Namespace) -> list[str]:
+    """Return the names of the servers."""
+    first = 0 if arguments.from_n0 else 1
+    return [f"n{first + number}" for number in range(arguments.servers)]
 
 
 class MistakeFound(Exception):
@@ -110,11 +122,13 @@ def check(cluster: Cluster, arguments: argparse.Namespace) -> int:
     trace = result.save(arguments.output, ended)
     if result.answers.undecided and not result.mistake:
         problem = problem or "it takes too long to check the clients' answers; run it again"
+    exceptions = list(points("The first exception of each server:", cluster.record.exceptions.lines()))
+    advice = [f"\n{FROM_N0}"] * may_expect_n0(cluster.names, "\n".join([problem, *exceptions]))
     if result.mistake or not problem:
-        print("\n".join(result.text(faults)))
+        print("\n".join([*result.text(faults), *([] if problem else exceptions + advice)]))
     if result.mistake or len(cluster.record.shown) > len(cluster.names) or not problem:
         lab = hint("lab", "trace", trace, "--open")
         print(f"\n{cluster.record.log.name} has all messages. See the run:\n   {lab}", flush=True)
     if problem:
-        print(f"check-raft: {problem}", file=sys.stderr)
+        print("\n".join([f"check-raft: {problem}", *exceptions, *advice]), file=sys.stderr)
     return BROKEN if result.mistake else NOT_JUDGED if problem else SOUND

@@ -5,17 +5,23 @@ from __future__ import annotations
 import random
 from collections.abc import Collection
 from itertools import cycle
-from typing import Callable
+from typing import Callable, NoReturn
 
-from raft_threads.learn.checks.histories import READ
+from raft_threads.learn.checks.histories import CAS, READ, WRITE
 from raft_threads.learn.checks.states import CANDIDATE, FOLLOWER, LEADER
 from raft_threads.learn.your_raft.check_raft.cluster import DELAY, LONG_DELAY, PACE, Cluster
+from raft_threads.learn.your_raft.check_raft.explain_stall import explain_stall
+from raft_threads.learn.your_raft.check_raft.server_process import NotJudged
+from raft_threads.learn.your_raft.check_raft.traffic import Message
+from raft_threads.messages import AppendEntries, RequestVote
 
 # A majority has served clients when it has executed so many writes.
 ENOUGH = 3
 # The run gives up after so many seconds without that, or after 15 times as long as the first election took.
 PATIENCE = 30.0
 TIME_TO_START = 15.0
+# A server that forwards a request is given so many seconds, at least, to send it again.
+TIME_TO_RETRY = 1.5
 
 
 class Faults:
@@ -25,23 +31,36 @@ class Faults:
         self._cluster, self._record, self._names = cluster, cluster.record, cluster.names
         self._election_time, self._kills = 0.0, kills
         self.count = 0
-        self._faults = {
+        self._tried: set[str] = set()
+
+    def _faults(self) -> dict[str, Callable[[], None]]:
+        """Return the faults that make sense for this cluster, in their order."""
+        if len(self._names) == 1:
+            return {"the server killed": self._kill} if self._kills else {}
+        forwards = self._cluster.messages.has_forwards
+        return {
             "followers cut off, then the leader": self._followers_then_leader,
-            "two candidates in one term": self._two_candidates,
-            **({"the leader killed, then all servers": self._kill} if kills else {}),
+            "old entries arrive late, and two candidates in one term": self._two_candidates,
+            **({"the leader killed, then all servers": self._kill} if self._kills else {}),
+            **({"forwarded requests and their answers arrive late": self._late_forwards} if forwards else {}),
             "the leader cut off while clients pause": self._leader_while_clients_pause,
             "the next leader cut off before the first one is repaired": self._next_leader,
             **({"the leader cut off with a follower": self._leader_and_follower} if len(self._names) > 4 else {}),
+            "the leader cut off while its clients only read": self._leader_is_only_read,
             "the leader cut off in a slow network": self._slow_network,
+            "votes that arrive a term too late": self._old_votes,
+            "an old leader that is heard, but hears nothing": self._one_way,
+            "a leader that is elected again, and gets old replies": self._leader_returns,
             "any half cut off": self._any_half,
         }
 
     def untried(self) -> list[str]:
         """Return what this run has not done to the servers, and the options that would."""
         return [
-            *(f"{name} (a longer --time)" for name in list(self._faults)[self.count :]),
+            *(f"{name} (a longer --time)" for name in self._faults() if name not in self._tried),
             *["killed servers (--kill)"] * (not self._kills),
-            *["the leader cut off with a follower (--servers 5)"] * (len(self._names) < 5),
+            *["elections and replication (--servers 3)"] * (len(self._names) == 1),
+            *["the leader cut off with a follower (--servers 5)"] * (1 < len(self._names) < 5),
             "messages that arrive twice, power failures, membership changes",
         ]
 
@@ -60,11 +79,16 @@ class Faults:
     def run(self, seconds: float) -> None:
         """Begin one fault after the other until this time. Then read all keys again."""
         cluster, record, keys = self._cluster, self._record, self._cluster.clients.keys
-        for fault in cycle(self._faults.values()):
+        self._await_a_cas()
+        faults = self._faults()
+        if not faults:
+            cluster.run_until(lambda: False, seconds - record.now())
+        for name, fault in cycle(faults.items()):
             if record.now() >= seconds:
                 break
             fault()
             self.count += 1
+            self._tried.add(name)
             keys.append(keys[-1] + 1)  # a write that is lost stays lost, and short histories are quick to check
             record.write("all links work again")
             cluster.cut()
@@ -79,15 +103,34 @@ class Faults:
     def _followers_then_leader(self) -> None:
         """The followers return with old logs and high terms, and must not win (§5.4.1)."""
         self._serve(self._cut_off(self._followers()[: (len(self._names) - 1) // 2]))
-        self._serve(self._cut_off([self._leader()]))
+        # Their rejections arrive all at once, and must not move next_index back beyond the start of the log (§5.3).
+        cluster = self._cluster
+        cluster.holds = lambda message: message.answers(AppendEntries) and message.answer is False
+        majority = self._replace_leader()
+        if not self.count:  # later, the logs are too long for that
+            self._await(lambda: (held := cluster.held()) and len(held) > held[0].append_entries.prev_log_index + 1, 2)
+        self._release()
+        self._serve(majority)
 
     def _two_candidates(self) -> None:
-        """Their RequestVotes wait in the network, and arrive together (§5.2)."""
+        """Their RequestVotes wait in the network, and arrive together (§5.2).
+
+        Just before, each follower gets an AppendEntries that later ones have overtaken. It must not shorten its log for
+        that (§5.3), and its RequestVote shows whether it has.
+        """
+        cluster = self._cluster
+
+        def is_first_for_its_follower(message: Message) -> bool:
+            return message.asks(AppendEntries) and all(each.receiver != message.receiver for each in cluster.held())
+
+        cluster.holds, before = is_first_for_its_follower, len(cluster.served)
+        self._await(lambda: len(cluster.served) >= before + 2 * ENOUGH, 1)
         self._say("cut: all links, until two servers are candidates in one term")
-        self._cluster.cut(*([name] for name in self._names))
-        self._cluster.holds_votes = True
+        self._cut_all()
+        self._release()
+        cluster.holds = lambda message: message.asks(RequestVote) or message.answers(RequestVote)
         self._await_election(lambda: len(terms := self._terms(CANDIDATE)) > len(set(terms.values())))
-        self._cluster.release_votes()
+        self._release()
 
     def _kill(self) -> None:
         """When all are killed, only their disks know what was committed (Fig. 2, "Persistent state")."""
@@ -100,13 +143,106 @@ class Faults:
             self._start()
         self._read_again()
 
-    def _leader_while_clients_pause(self) -> None:
-        """The next leader has entries of an old term only, and must not commit them by counting (§5.4.2)."""
-        self._cluster.clients_pause = True
-        majority = self._replace_leader(", and clients pause")
-        self._cluster.run_until(lambda: False, self._election_time / 2)
-        self._cluster.clients_pause = False
+    def _late_forwards(self) -> None:
+        """A server that gets no answer may forward a request again, but it must be executed only once (§8).
+
+        Only forwarded requests write, and the leader's own clients read. So they see a value that comes back.
+        """
+        cluster, leader = self._cluster, self._leader()
+        self._say("forwarded requests and their answers arrive late")
+        cluster.operations = {name: [READ if name == leader else WRITE] for name in self._names}
+        cluster.holds = lambda message: message.is_for_clients and (message.sender == leader or random.random() < 0.5)
+        cluster.run_until(lambda: False, max(TIME_TO_RETRY, 2 * self._election_time))
+        cluster.operations = dict.fromkeys(self._names, [READ])
+        cluster.holds = lambda message: message.is_for_clients and message.sender == leader
+        cluster.release(lambda message: message.sender != leader, within=2 * self._election_time)
+        self._wait(2)
+        # Some servers send their requests again only to a new leader.
+        majority = self._replace_leader()
+        self._wait(1 / 2)
+        cluster.operations = {}
+        self._release()
         self._serve(majority)
+
+    def _leader_while_clients_pause(self) -> None:
+        """The next leader hears that a majority stores entries of an old term, and must not commit them (§5.4.2)."""
+        cluster = self._cluster
+        cluster.holds = Message.accepts_entries
+        self._wait(1 / 2)  # now the followers have entries that aren't committed
+        cluster.clients_pause = True
+        majority = self._replace_leader(", and clients pause")
+        self._wait(1 / 4)
+        cluster.clients_pause = False
+        new = self._leader()
+        self._await_own_entry(new)  # now its last entry is of its own term, but the confirmed ones are not
+        cluster.release(lambda message: message.receiver == new and not confirms_own_entry(message))
+        self._wait(1 / 2)
+        self._release()
+        self._serve(majority)
+
+    def _leader_is_only_read(self) -> None:
+        """No write waits in its log, so nothing but the rule for reads keeps it from answering (§8)."""
+        self._cluster.operations = dict.fromkeys(self._names, [READ])
+        self._wait(1 / 2)
+        self._cluster.operations = {self._leader(): [READ]}
+        self._serve(self._cut_off([self._leader()], ", and its clients only read"))
+        self._wait(1 / 2)
+        self._cluster.operations = {}
+
+    def _old_votes(self) -> None:
+        """A candidate gets the votes of its previous election, and must not count them (§5.1)."""
+        cluster = self._cluster
+        cluster.holds = lambda message: message.answers(RequestVote) and message.answer
+        self._cut_off([self._leader()], ", and votes arrive a term too late")
+        self._await_election(lambda: len(cluster.held()) >= len(self._names) // 2)
+        votes, cluster.holds = cluster.held(), None
+        self._cut_all()
+        self._await_election(lambda: all(self._terms(CANDIDATE).get(vote.receiver, 0) > vote.term for vote in votes))
+        self._release()
+        self._wait(1 / 4)
+
+    def _one_way(self) -> None:
+        """Its heartbeats are of an old term, and must not put off the others' election (§5.2)."""
+        cluster, old, others = self._cluster, self._leader(), self._followers()
+        term = self._terms(LEADER).get(old)
+        if term is None:  # we can't tell its heartbeats from its other messages
+            return
+        self._say(f"cut: all links; then {old} is heard, but hears nothing")
+        self._cut_all()
+        if self._await(lambda: all(self._terms(CANDIDATE).get(name, 0) > term for name in others), 3):
+            # If it steps down, its RequestVotes could depose each new leader. A correct Raft may suffer from that.
+            cluster.holds = lambda message: message.sender == old and not message.asks(AppendEntries)
+            cluster.cut([old], others, but=[(old, name) for name in others])
+            self._serve(others)
+            self._release()
+
+    def _leader_returns(self) -> None:
+        """Its entries were replaced. It must forget the clients that waited for them, and all replies (§5.3)."""
+        cluster, old = self._cluster, self._leader()
+        partners = self._followers()[: (len(self._names) - 3) // 2]
+        cluster.holds = lambda message: message.accepts_entries() and message.sender in partners
+        majority = self._cut_off([old, *partners], f"; later {old} is elected again")
+        if not self._await(lambda: self._terms(LEADER) and self._leader() in majority, 3):
+            self._release()
+            return
+        # The next leader's entries reach the old one, which does not learn that they are committed.
+        new = self._leader()
+        cluster.holds = Message.accepts_entries
+        cluster.cut(partners, [old, *majority])
+        self._await_own_entry(new, at=[old])
+        cluster.clients_pause = True
+        self._wait(1 / 4)
+        # Only the old leader's RequestVotes arrive.
+        voters = [name for name in majority if name != new]
+        cluster.holds = lambda message: message.asks(RequestVote) and message.sender != old
+        cluster.cut([new, *partners], [old, *voters])
+        self._await(lambda: self._leader() == old, 6)
+        # It keeps one follower. With five servers, only the old replies would make a majority of that.
+        cluster.holds, cluster.clients_pause = None, False
+        cluster.cut([old, voters[0]], [new, *partners, *voters[1:]])
+        cluster.release(Message.accepts_entries)
+        cluster.lose_held()
+        self._wait(1)
 
     def _next_leader(self) -> None:
         """Two leaders get different entries for the same indexes, as in Fig. 8."""
@@ -157,9 +293,31 @@ class Faults:
         self._await_election(lambda: self._cluster.served or (self._terms(LEADER) and self._leader() in majority))
         return majority
 
-    def _await_election(self, is_done: Callable[[], object]) -> None:
+    def _cut_all(self) -> None:
+        self._cluster.cut(*([name] for name in self._names))
+
+    def _release(self) -> None:
+        self._cluster.holds = None
+        self._cluster.release()
+
+    def _await(self, is_done: Callable[[], object], elections: float) -> bool:
         """Wait for a moment that may never show: the program may ask for pre-votes, or have unknown messages."""
-        self._cluster.run_until(is_done, 3 * self._election_time)
+        return self._cluster.run_until(is_done, elections * self._election_time)
+
+    def _await_election(self, is_done: Callable[[], object]) -> None:
+        self._await(is_done, 3)
+
+    def _wait(self, elections: float) -> None:
+        self._await(lambda: False, elections)
+
+    def _await_own_entry(self, leader: str, at: Collection[str] = ()) -> None:
+        """Wait until a held reply, of any follower or of one `at` these, confirms an entry of the leader's term."""
+
+        def is_there() -> bool:
+            replies = (each for each in self._cluster.held() if each.receiver == leader)
+            return any(confirms_own_entry(each) and (not at or each.sender in at) for each in replies)
+
+        self._await(is_there, 1)
 
     def _start(self) -> None:
         for name in self._names:
@@ -173,16 +331,43 @@ class Faults:
     def _serve(self, majority: Collection[str] = ()) -> None:
         """Wait until these servers, or any, have executed enough writes."""
         served, servers = self._cluster.served, majority or self._names
-        self._await_answers(lambda: sum(name in servers and body["type"] != READ for name, body in served) >= ENOUGH)
+        self._await_answers(
+            lambda: sum(name in servers and body["type"] != READ for name, body in served) >= ENOUGH, servers
+        )
+
+    def _await_a_cas(self) -> None:
+        """Without writes in between, a cas that expects the value which was just read must succeed."""
+        cluster, before = self._cluster, len(self._cluster.served)
+        cluster.operations = dict.fromkeys(self._names, [READ, CAS])
+        if not cluster.run_until(lambda: any(body["type"] == CAS for _, body in cluster.served), self._patience()):
+            answers = "answer cas_ok if the key has the value `from`, and error 22 if it has another one"
+            if len(cluster.served) > before + 2 * ENOUGH:
+                raise NotJudged(
+                    f"clients can write and read, but no cas succeeds in {self._patience():.0f} s; {answers}"
+                )
+            self._give_up(self._names)
+        cluster.operations = {}
 
     def _read_again(self) -> None:
         self._cluster.cut()
         self._cluster.unread = list(self._cluster.clients.keys)
         while left := len(self._cluster.unread):
-            self._await_answers(lambda: len(self._cluster.unread) < left)
+            self._await_answers(lambda: len(self._cluster.unread) < left, self._names)
 
-    def _await_answers(self, is_done: Callable[[], object]) -> None:
-        cluster, patience = self._cluster, max(PATIENCE, 15 * self._election_time)
-        if not cluster.run_until(is_done, patience):
-            process = cluster.running.get(self._leader()) or next(iter(cluster.running.values()))
-            cluster.give_up(process, f"a majority is connected, but has not served its clients in {patience:.0f} s")
+    def _patience(self) -> float:
+        return max(PATIENCE, 15 * self._election_time)
+
+    def _await_answers(self, is_done: Callable[[], object], servers: Collection[str]) -> None:
+        if not self._cluster.run_until(is_done, self._patience()):
+            self._give_up(servers)
+
+    def _give_up(self, servers: Collection[str]) -> NoReturn:
+        """End the run, and explain the second half of the wait: by then, what the fault has stirred up has settled."""
+        patience, connected = self._patience(), [name for name in servers if name in self._cluster.running]
+        problem = f"a majority is connected, but has not served its clients in {patience:.0f} s"
+        raise NotJudged("\n   ".join([problem, *explain_stall(self._cluster, connected, patience / 2)]))
+
+
+def confirms_own_entry(reply: Message) -> bool:
+    """Return whether a follower accepts an entry of its leader's own term."""
+    return reply.accepts_entries() and any(entry.term == reply.term for entry in reply.append_entries.entries[-1:])

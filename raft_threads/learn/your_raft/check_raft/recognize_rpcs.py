@@ -9,31 +9,20 @@ from __future__ import annotations
 import re
 from functools import lru_cache
 from itertools import count
-from typing import Any, NamedTuple, Optional, Union
+from typing import Any, Optional, Union
 
-from raft_threads.learn.checks.states import CANDIDATE, FOLLOWER, LEADER
+from raft_threads.learn.your_raft.check_raft.traffic import Message, Rpc
 from raft_threads.log import LogEntry
 from raft_threads.messages import AppendEntries, AppendEntriesReply, RequestVote, RequestVoteReply
+from raft_threads.server.system.streams import printable
 
 REQUEST_VOTE = "(raft)?(requestvotes?|votereq(uest)?)(req|request|args|rpc)?"
 APPEND_ENTRIES = "(raft)?(append(entry|entries)?|logrequest)(req|request|args|rpc)?"
+COMMIT = "(leader)?(last)?commit(ted)?(index|idx|length)?"
+# The types of messages with which servers pass on clients' requests and their answers.
+FOR_CLIENTS = "(read|write|cas)(ok)?|error|.*(forward|redirect|proxy|client).*"
 # Leaders send the same entries many times.
 _entry = lru_cache(maxsize=10_000)(LogEntry)
-
-
-class Rpc(NamedTuple):
-    """A request, or the reply to it."""
-
-    request: Union[RequestVote, AppendEntries]
-    reply: Union[RequestVoteReply, AppendEntriesReply, None] = None
-
-    def shows(self) -> dict[str, Any]:
-        """Return what this proves about its sender in the request's term. A refusal proves nothing."""
-        if self.reply is not None and self.reply[:2] != (self.request.term, True):
-            return {}
-        if isinstance(self.request, RequestVote):
-            return {"role": None if self.reply else CANDIDATE, "voted_for": self.request.candidate_id}
-        return {"role": FOLLOWER if self.reply else LEADER}
 
 
 class Fields:
@@ -67,22 +56,54 @@ class Messages:
     """Reads the messages of one run, and finds the request for each reply."""
 
     def __init__(self) -> None:
-        self.has_pre_votes = False
+        self.has_pre_votes = self.has_forwards = False
+        # By index and term: each entry as its leader has sent it.
+        self.entries: dict[tuple[int, int], Any] = {}
+        # A msg_id that is used twice in one term can't tell which request a reply answers.
+        self._ids_repeat = False
         # By sender, receiver and msg_id. For replies that name no msg_id, the latest request of each kind.
         self._requests: dict[tuple[str, str, Any], Any] = {}
 
+    def describe(self, sender: str, receiver: str, body: dict[str, Any], is_passed_on: bool = False) -> Message:
+        """Return all that we can tell about a message between servers. If it `is_passed_on`, its src is another."""
+        fields, name = Fields(body), letters(str(body.get("type")))
+        rpc = None if is_passed_on else self._read(sender, receiver, body, fields)
+        has_snapshot = any(fields.all[each] for each in fitting(".*(included|snapshot).*", tuple(fields.all)))
+        if rpc is None:
+            is_for_clients = re.fullmatch(FOR_CLIENTS, name) is not None
+            self.has_forwards |= is_for_clients
+            has_list = any(isinstance(value, list) and value for value in fields.all.values())
+            unread = not is_for_clients and (has_list or has_snapshot or "snapshot" in name)
+            return Message(sender, receiver, kind_of(body), is_for_clients=is_for_clients, has_unread_entries=unread)
+        if rpc.reply is not None:
+            is_named = bool(body.get("in_reply_to")) and not self._ids_repeat
+            return Message(sender, receiver, kind_of(body), rpc, answer_in(fields, rpc), is_named)
+        if isinstance(rpc.request, RequestVote):
+            return Message(sender, receiver, kind_of(body), rpc)
+        values = fields.get(".*entries", list, [])
+        self.entries.update(((entry.index, entry.term), value) for entry, value in zip(rpc.request.entries, values))
+        unread = has_snapshot or len(values) != len(rpc.request.entries)
+        return Message(sender, receiver, kind_of(body), rpc, has_unread_entries=unread)
+
     def read(self, sender: str, receiver: str, body: dict[str, Any]) -> Optional[Rpc]:
         """Return a message as the paper has it, or None."""
-        fields, name = Fields(body), letters(str(body.get("type")))
+        return self._read(sender, receiver, body, Fields(body))
+
+    def _read(self, sender: str, receiver: str, body: dict[str, Any], fields: Fields) -> Optional[Rpc]:
+        name = letters(str(body.get("type")))
         term, yes = fields.get("(current|candidate|leader)?term", int), fields.get(".*grant.*|success|ok", bool)
         if term is None or re.search("group|shard|partition", " ".join(fields.all)):  # several Rafts
             return None
         request = None if body.get("in_reply_to") else self._request(sender, name, term, fields)
         if request is not None:
-            for key in (type(request), body.get("msg_id") and str(body["msg_id"])):
-                self._requests[sender, receiver, key] = request
+            self._requests[sender, receiver, type(request)] = request
+            if body.get("msg_id"):
+                key = sender, receiver, str(body["msg_id"])
+                earlier = self._requests.get(key, request)
+                self._ids_repeat |= earlier.term == term and earlier != request
+                self._requests[key] = request
             return Rpc(request)
-        if body.get("in_reply_to"):
+        if body.get("in_reply_to") and not self._ids_repeat:
             request = self._requests.get((receiver, sender, str(body["in_reply_to"])))
         elif "append" in name:
             request = self._requests.get((receiver, sender, AppendEntries))
@@ -103,7 +124,7 @@ class Messages:
                 return RequestVote(term, sender, last, fields.get("last(log)?term", int, 0))
         elif re.fullmatch(APPEND_ENTRIES, name) and previous is not None:
             if fields.get("leader(id)?", str) in (sender, None):  # not passed on for another server
-                of_term, commit = fields.get("prev.*term", int, 0), fields.get(".*commit.*", int, 0)
+                of_term, commit = fields.get("prev.*term", int, 0), fields.get(COMMIT, int, 0)
                 return AppendEntries(term, sender, previous, of_term, entries_in(fields, previous), commit)
         elif (
             "prevote" in name
@@ -112,6 +133,19 @@ class Messages:
         ):
             self.has_pre_votes = True
         return None
+
+
+def kind_of(body: dict[str, Any]) -> str:
+    """Return the type of a message for reports, with the code of an error."""
+    kind = f"error {body.get('code')}" if body.get("type") == "error" else str(body.get("type"))
+    return printable(kind[:40])
+
+
+def answer_in(fields: Fields, rpc: Rpc) -> Optional[bool]:
+    """Return whether a reply says yes. Without the field of Fig. 2, all its flags must agree."""
+    answer: Optional[bool] = fields.get(".*grant.*" if isinstance(rpc.request, RequestVote) else "success", bool)
+    flags = {value for value in fields.all.values() if isinstance(value, bool)}
+    return flags.pop() if answer is None and len(flags) == 1 else answer
 
 
 def entries_in(fields: Fields, previous: int) -> tuple[LogEntry, ...]:

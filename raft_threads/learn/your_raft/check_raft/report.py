@@ -1,26 +1,32 @@
-"""Asks the judge and the checker of histories about a run, and says what they have found."""
+"""Asks the checkers of states and of histories about a run, and says what they have found."""
 
 from __future__ import annotations
 
+import json
 import math
-from collections.abc import Iterator
+import re
+from collections.abc import Iterator, Mapping
 from pathlib import Path
-from typing import Optional
+from typing import Any, Optional
 
 from raft_threads.cli.hints import page
 from raft_threads.learn.checks.command import summary
-from raft_threads.learn.checks.histories import READ
-from raft_threads.learn.checks.linearizability import check, describe
+from raft_threads.learn.checks.histories import CAS, READ, WRITE, is_failed_cas
+from raft_threads.learn.checks.linearizability import Window, check, describe
 from raft_threads.learn.checks.properties import LINEARIZABILITY
+from raft_threads.learn.your_raft.check_raft.clients import NO_SUCH_KEY, OTHER_VALUE
 from raft_threads.learn.your_raft.check_raft.cluster import Cluster
 from raft_threads.learn.your_raft.check_raft.faults import Faults
 from raft_threads.learn.your_raft.check_raft.trace_of_run import write_trace
 from raft_threads.learn.your_raft.report_broken_rule import Mistake, broken, mistake_of, notes, points, read_again
 from raft_threads.learn.your_raft.report_what_was_tried import NEEDED
-from raft_threads.server.events.sentences import counted
+from raft_threads.server.events.sentences import counted, listed
 
 # The notes of check-trace that guess at restarts and at names. Here, both are known.
 NO_GUESS = ("run", "names", "alone", "commit_index")
+DERIVED = (
+    "These states follow from the messages on those lines: from last_log_index, entries, leader_commit and success."
+)
 
 
 class Result:
@@ -30,25 +36,26 @@ class Result:
         self._cluster, self._history = cluster, cluster.clients.history()
         self.operations = self._history.operations()
         self.answers, self._verdicts = check(self.operations, timeout), cluster.record.verdicts()
-        wrong = [verdict for verdict in self._verdicts if verdict.findings]
+        self._logs = cluster.record.logs.verdict()
+        wrong = [verdict for verdict in (*self._verdicts, self._logs) if verdict is not None and verdict.findings]
         self._broken = min(wrong, key=lambda verdict: verdict.findings[0].later.place, default=None)
         self.mistake: Optional[Mistake] = None
         self.wrong_since = math.inf
         if self._broken is not None:  # a broken rule is the cause, and a wrong answer only follows from it
             first = self._broken.findings[0]
             self.mistake, self.wrong_since = mistake_of(first), first.later.when or 0.0
+        elif cluster.mixed_up is not None:
+            self.mistake, self.wrong_since = cluster.mixed_up
         elif self.answers.windows:
             window = self.answers.windows[0]
-            last = max(window.operations, key=lambda operation: operation.returned or 0)
-            sentence = f"{last.process}, a client, gets an answer that a single server could not have given."
-            rules = ["F2.State.3"] * cluster.has_restarted + ["S8.8"] * (last.f == READ) + ["F2.Leaders.2"]
-            self.mistake = Mistake(LINEARIZABILITY, sentence, describe(window, "history.jsonl, line"), rules)
-            self.wrong_since = last.returned_at or 0.0
+            self.mistake = wrong_answers(window, cluster)
+            self.wrong_since = max(operation.returned_at or 0.0 for operation in window.operations)
 
     def save(self, folder: Path, ended: float) -> Path:
         """Write the history and the trace, and return the path of the trace."""
         (folder / "history.jsonl").write_text("".join(f"{line}\n" for line in self._history.to_lines()))
-        states, end = self._verdicts[0].kept, min(ended, self.wrong_since)
+        shown = self._logs if self._logs is not None and self._broken is self._logs else self._verdicts[0]
+        states, end = shown.kept, min(ended, self.wrong_since)
         write_trace(folder / "run.trace", self._cluster.record, states, end, self.mistake)
         return folder / "run.trace"
 
@@ -57,6 +64,7 @@ class Result:
         yield f"\n{summary(self.answers, self.operations)}"
         if self._broken is not None:
             yield from broken(self._broken, without=NO_GUESS)
+            yield from points("Note:", [DERIVED] * (self._broken is self._logs))
         elif self.mistake is not None:
             yield f"Wrong: {self.mistake.sentence}\n"
             yield from (f"   {line}" for line in self.mistake.evidence)
@@ -76,4 +84,46 @@ class Result:
             return [text for field, text in needed.items() if field not in fields]
         votes = [vote for term in judge.votes.votes.values() for vote in term.values() if vote.voted_for != vote.server]
         unknown = "votes, " * (not votes) + "leaders, " * (not judge.facts.leaders)
-        return [f'{unknown}logs and commits: print states, with "log", on standard error ({page("your-own-raft.md")})']
+        advice = f'print states, with "log", on standard error ({page("your-own-raft.md")})'
+        if self._logs is None:
+            return [f"{unknown}logs and commits: {advice}"]
+        if self._cluster.record.logs.doubt:
+            return [f"logs and commits after {self._cluster.record.logs.doubt}; {advice}"]
+        return [f"what messages don't show, such as a follower's commit_index: {advice}"]
+
+
+def wrong_answers(window: Window, cluster: Cluster) -> Mistake:
+    """Return what is wrong with answers that no order explains, and its likely cause."""
+    last = max(window.operations, key=lambda operation: operation.returned or 0)
+    sentence = f"{last.process}, a client, gets an answer that a single server could not have given."
+    evidence = describe(window, "history.jsonl, line")
+    rules = ["F2.State.3"] * cluster.has_restarted + ["S8.8"] * (last.f == READ) + ["F2.Leaders.2"]
+    found = last.argument[0] if last.f == CAS else last.result
+    failed = next(filter(is_failed_cas, window.operations), None)
+    if failed is not None:
+        sentence = f"a cas from {failed.argument[0]} fails, although the key has that value both before and afterwards."
+        rules = ["F2.AllServers.1", "F2.Leaders.2"]
+    elif (window.key, found) in cluster.clients.rejected:
+        code = cluster.clients.rejected[window.key, found]
+        evidence.append(f"The request that wrote {found} got error {code}, which promises that it has no effect.")
+        if code in (NO_SUCH_KEY, OTHER_VALUE):
+            evidence.append("Was the cas executed twice, and did the client get the second answer?")
+            rules = ["S8.5", "F2.AllServers.1"]
+        else:
+            evidence.append("If a request may still be committed, answer with error 0, or not at all.")
+            rules = ["F2.Leaders.2"]
+    elif len(copies := entries_that_write(cluster.messages.entries, window.key, found)) > 1:
+        places = listed([f"entry {index} of term {term}" for index, term in copies[:4]])
+        evidence.append(f"Leaders have appended the write of {found} more than once: as {places}.")
+        rules = ["S8.5", "S8.4"]
+    elif found is None and any(each.f == WRITE and each.argument == 0 for each in window.operations):
+        evidence.append("Does the program take the value 0 for an absent key?")
+    return Mistake(LINEARIZABILITY, sentence, evidence, rules)
+
+
+def entries_that_write(entries: Mapping[tuple[int, int], Any], key: Any, value: Any) -> list[tuple[int, int]]:
+    """Return the index and term of each entry that has a client's write, with the fields of its request."""
+    if type(value) is not int or value == 0:  # a write of 0 that is rejected is tried again
+        return []
+    fields = [re.compile(rf'"{name}": {number}\b', re.IGNORECASE) for name, number in (("key", key), ("value", value))]
+    return sorted(place for place, entry in entries.items() if all(each.search(json.dumps(entry)) for each in fields))

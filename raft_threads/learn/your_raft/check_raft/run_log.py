@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import time
 from collections.abc import Sequence
-from typing import Any, NamedTuple, Optional, TextIO
+from typing import Any, Callable, NamedTuple, Optional, TextIO
 
 from raft_threads.learn.checks.judge import Judge
+from raft_threads.learn.your_raft.check_raft.exceptions import Exceptions
+from raft_threads.learn.your_raft.check_raft.states_from_messages import LogsInMessages
+from raft_threads.learn.your_raft.check_raft.traffic import KILLED, Message, Step
 from raft_threads.learn.your_raft.read_printed_lines import Line, Place, states_in
 from raft_threads.learn.your_raft.states_from_lines import StatesOfLines
 from raft_threads.learn.your_raft.verdicts import Verdict, verdict_of
@@ -27,10 +30,16 @@ class Seen(NamedTuple):
 
 
 class Record:
-    """Has two accounts of the servers' states: those that they have `printed`, and those `shown` by their messages."""
+    """Has three accounts of the servers' states, and the same checker reads each of them.
 
-    def __init__(self, names: Sequence[str], log: TextIO) -> None:
+    One is what the servers have `printed`. Terms, roles and votes are also `shown` by single messages. Logs and commits
+    follow from all the `traffic` together, but only as long as we understand all of it.
+    """
+
+    def __init__(self, names: Sequence[str], log: TextIO, clock: Callable[[], float] = time.perf_counter) -> None:
         self.names, self.log = names, log
+        self.traffic: list[Step] = []
+        self.logs, self.exceptions = LogsInMessages(names, self.traffic), Exceptions()
         self.printed: list[Line] = []
         self.shown: list[Line] = []
         self.seen: list[Seen] = []
@@ -42,7 +51,7 @@ class Record:
         self._restarts: set[Place] = set()
         self._killed: set[str] = set()
         # Ctrl-Z suspends us, and with us the network. The servers must not get the blame for that time.
-        self.clock = RunningClock(time.perf_counter)
+        self.clock = RunningClock(clock)
         self._begun = self.clock.monotonic()
         # The latest line of run.log. States and events belong to it.
         self._number, self._when = 0, 0.0
@@ -56,6 +65,14 @@ class Record:
         self._number, self._when = self._number + 1, self.now()
         self.log.write(f"{self._when:7.3f} {text}\n")
 
+    def place(self) -> Place:
+        """Return the latest line of run.log."""
+        return Place(self.log.name, self._number)
+
+    def note(self, what: str, message: Message) -> None:
+        """Note what the latest line of run.log says about a message."""
+        self.traffic.append(Step(what, message, self._when, self.place()))
+
     def draw(self, kind: Any, server: Optional[str], *fields: Any) -> None:
         """Note an event of a server, or of the environment, for the picture."""
         self.seen.append(Seen(self._when, kind, server, fields))
@@ -63,6 +80,7 @@ class Record:
     def hear(self, server: str, text: str) -> None:
         """Note a line of standard error. A logger's line with a server and some term is not a state yet."""
         self.write(f"{server}: {text}")
+        self.exceptions.hear(server, text, self.place())
         for fields in states_in(text) if "voted" in text.lower() else ():
             if {"role", "voted_for", "log"} <= fields.keys() and fields.get("server") not in (None, ""):
                 self._own_names[str(fields["server"])] = server
@@ -74,6 +92,7 @@ class Record:
     def note_kill(self, server: str) -> None:
         """Note that a server was killed."""
         self._killed.add(server)
+        self.note(KILLED, Message(server, server, ""))
         self.latest.pop(server, None)
         self.draw(Crashed, None, server)
 
@@ -97,10 +116,10 @@ class Record:
             self.shown.append(self._line(fields))
 
     def _line(self, fields: dict[str, Any]) -> Line:
-        return Line(0, "", self._when, Place(self.log.name, self._number), fields)
+        return Line(0, "", self._when, self.place(), fields)
 
     def verdicts(self) -> list[Verdict]:
-        """Judge each account that has states; the printed one is first. Raises BadLines."""
+        """Judge what was `printed`, if anything, and what was `shown`. Raises BadLines."""
         return [self._verdict(lines) for lines in (self.printed, self.shown) if lines]
 
     def _verdict(self, lines: list[Line]) -> Verdict:

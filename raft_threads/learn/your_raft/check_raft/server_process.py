@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 import subprocess
 import time
 from collections import deque
@@ -24,6 +25,21 @@ class NotJudged(Exception):
     """The run can't continue. The text says why."""
 
 
+def why_not_started(program: str, error: OSError) -> str:
+    """Return the cause, and what to do. If a script's interpreter is missing, the system blames the script."""
+    path = shutil.which(program)
+    if isinstance(error, FileNotFoundError) and path is not None:
+        with open(path, "rb") as file:
+            line = file.readline(200).decode("utf-8", "replace").rstrip("\n")
+        if line.startswith("#!") and line.endswith("\r"):
+            return "its #! line ends with CR LF, so the system can't find the interpreter; save it with LF line ends"
+        if line.startswith("#!"):
+            advice = "correct that line, or put an interpreter before the script"
+            return f"the interpreter in its first line, {printable(line)}, does not exist; {advice}"
+        return "the file exists, but the loader that it needs does not; build it for this system"
+    return f"{error.strerror}; name a program, like ./my-raft, or an interpreter and a script"
+
+
 class Process:
     """A running server. It reads the lines in `input`; its own lines go to `output`, with their times."""
 
@@ -40,8 +56,7 @@ class Process:
                     command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors, env=environment, **APART
                 )
             except OSError as error:
-                hint = "name a program, like ./my-raft, or an interpreter and a script"
-                raise NotJudged(f"cannot start {command[0]}: {error.strerror}; {hint}") from error
+                raise NotJudged(f"cannot start {command[0]}: {why_not_started(command[0], error)}") from error
         self._errors, self._unfinished, self._error_lines = open(errors.name, "rb"), b"", 0
         self._reader = Thread(target=self._read, args=(output,), name=f"{name}/stdout", daemon=True)
         self._reader.start()

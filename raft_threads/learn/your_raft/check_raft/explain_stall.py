@@ -1,0 +1,221 @@
+"""Says why a connected majority serves no clients: which step does not happen, what shows that, and which rule to read.
+
+A client's write needs four steps: an election, replication, a commit, and the answer. We look for the first one that is
+missing from the latest messages. They can't prove what a program does inside, so each cause is put as a question.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from typing import NamedTuple, Optional
+
+from raft_threads.learn.your_raft.check_raft.cluster import Cluster
+from raft_threads.learn.your_raft.check_raft.traffic import ARRIVED, SENT, Message, Step
+from raft_threads.messages import AppendEntries, RequestVote
+from raft_threads.server.events.sentences import counted, listed
+
+ELECTION, REPLICATION, COMMIT, ANSWER = "an election", "replication", "a commit", "the answer to the client"
+# So many leaders in turn are too many for any of them to be the trouble.
+MANY_LEADERS = 3
+
+
+class Cause(NamedTuple):
+    """The step that does not happen, what the messages show, what may be behind that, and the rules to read again."""
+
+    step: str
+    evidence: str
+    question: str
+    rules: str
+
+
+def explain_stall(cluster: Cluster, connected: Collection[str], seconds: float) -> Iterator[str]:
+    """Yield the cause, if the messages of the last `seconds` show it, and what each connected server has sent."""
+    record = cluster.record
+    since = record.now() - seconds
+    stall = Stall(record.traffic, cluster.names, connected, since)
+    cause = stall.cause()
+    if cause is None:
+        yield "We can't tell why from these messages. With the types and fields of Figure 2, they would show more."
+    else:
+        yield f"The first step that does not happen: {cause.step}."
+        yield cause.evidence
+    if record.exceptions.first:
+        yield "Look at the exception below first. Has it ended a thread, or a handler before its work was done?"
+    if cluster.stray_answer:
+        yield f"Clients ignore an answer unless its in_reply_to is their own msg_id: {cluster.stray_answer}"
+    if cause is not None:
+        yield f"{cause.question} ({cause.rules})"
+    if cluster.behind_at >= since:
+        yield "We have dropped messages to keep up. If this machine is busy, run it again; otherwise, send fewer."
+    yield f"Sent in the last {seconds:.0f} s:"
+    yield from (f"   {stall.sent_by(server)}" for server in sorted(connected))
+
+
+class Stall:
+    """The messages of the `connected` servers since the time `since`."""
+
+    def __init__(self, traffic: Sequence[Step], names: Sequence[str], connected: Collection[str], since: float) -> None:
+        self._names, self._connected, self._majority = names, sorted(connected), len(names) // 2 + 1
+        self._ever = [step.message for step in traffic if step.what == SENT and step.message.receiver in names]
+        recent = [step for step in traffic if step.when >= since]
+        self._sent = [step.message for step in recent if step.what == SENT and step.message.sender in connected]
+        self._arrived = [step.message for step in recent if step.what == ARRIVED and step.message.receiver in connected]
+        self._among = [message for message in self._sent if message.receiver in connected]
+
+    def sent_by(self, server: str) -> str:
+        """Return a line that counts what a server has sent."""
+        own = [message for message in self._sent if message.sender == server]
+        to_servers = kinds(message for message in own if message.receiver in self._names)
+        to_clients = kinds(message for message in own if message.receiver not in self._names)
+        return f"{server} to servers: {to_servers}; to clients: {to_clients}"
+
+    def cause(self) -> Optional[Cause]:
+        """Return the first step that does not happen; None if the messages don't show it."""
+        if len(self._names) == 1:
+            return self._of_a_single_server()
+        appends = [message for message in self._sent if message.asks(AppendEntries)]
+        if not appends:
+            has_unknown = any(message.rpc is None and not message.is_for_clients for message in self._among)
+            return None if has_unknown else self._without_a_leader()
+        last = max(appends, key=lambda message: message.term)
+        leader, terms = last.sender, {message.term for message in appends}
+        if len(terms) < MANY_LEADERS:
+            appends = [message for message in appends if message.term == last.term]
+            return self._of_replication(leader, appends) or self._of_commit(leader, appends)
+        own = [message for message in appends if message.sender == leader]
+        is_accepted = any(message.accepts_entries() for message in self._among)
+        evidence = f"{len(terms)} leaders follow each other, and none lasts."
+        question = "Do heartbeats come well within the election timeout, and does each restart the follower's timer?"
+        deposed = Cause(ELECTION, evidence, question, "F2.Leaders.1, F2.Followers.2, F2.Candidates.3")
+        return deposed if is_accepted else self._of_replication(leader, own) or deposed
+
+    def _of_a_single_server(self) -> Cause:
+        question = "Its own vote and its own log are a majority. Does it wait for a reply before it leads, or commits?"
+        return Cause(ANSWER, self._answers_of(self._names[0]), question, "F2.Candidates.2, F2.Leaders.4")
+
+    # The election
+
+    def _without_a_leader(self) -> Cause:
+        asks = [message for message in self._among if message.asks(RequestVote)]
+        if not asks:
+            return self._without_a_candidate()
+        elections = {(message.sender, message.term) for message in asks}
+        begins = f"{counted(len(elections), 'election')} and no leader."
+        replies = [message for message in self._among if message.answers(RequestVote)]
+        voters = defaultdict(set)
+        for message in self._arrived:
+            if message.answers(RequestVote) and message.answer:
+                voters[message.receiver, message.term].add(message.sender)
+        won = [election for election, others in voters.items() if len(others) + 1 >= self._majority]
+        if won:
+            (name, term), count = won[0], len(voters[won[0]])
+            evidence = f"{begins} In term {term}, {name} gets {counted(count, 'vote')}, a majority with its own, "
+            question = "Does a candidate count its own vote, and does a new leader send heartbeats at once?"
+            return Cause(ELECTION, f"{evidence}but sends no AppendEntries.", question, "F2.Candidates.2, F2.Leaders.1")
+        for name in self._connected:
+            answers = {message.answer for message in replies if message.sender == name}
+            if not answers and any(message.receiver == name for message in asks):
+                question = "Is it blocked, or does it skip the reply when it denies a vote?"
+                return Cause(ELECTION, f"{begins} {name} answers no RequestVote.", question, "F2.Followers.1")
+            if answers == {False} and not any(message.sender == name for message in asks):
+                evidence = f"{begins} {name} rejects every vote but never runs itself."
+                return Cause(ELECTION, evidence, "Does a rejected RequestVote restart its timer?", "F2.Followers.2")
+        denials = [message for message in replies if message.answer is False]
+        split = sum((message.sender, message.term) in elections for message in denials)
+        if 2 * split > len(denials):
+            evidence = f"{begins} {split} of {len(denials)} votes are denied by a candidate of the same term."
+            return Cause(ELECTION, evidence, "Does each election draw a new random timeout?", "F2.Candidates.1.3")
+        evidence = f"{begins} {len(denials)} of {counted(len(replies), 'vote')} are denied."
+        question = "Is voted_for cleared in a new term, and is a log that is just as long up-to-date?"
+        return Cause(ELECTION, evidence, question, "F2.RequestVote.2, F2.AllServers.2")
+
+    def _without_a_candidate(self) -> Cause:
+        evidence = f"None of {listed(self._connected)} sends heartbeats or starts an election."
+        stale = [message for message in self._sent if message.answers(AppendEntries) and message.answer is False]
+        if stale:
+            evidence += f" They reject the AppendEntries of {stale[-1].receiver}, a leader of an old term."
+            return Cause(ELECTION, evidence, "Does a rejected AppendEntries restart the timer?", "F2.Followers.2")
+        requests = [each for each in self._ever if each.sender in self._connected and each.rpc and not each.rpc.reply]
+        if requests and requests[-1].asks(RequestVote):
+            evidence += f" {requests[-1].sender} ran in term {requests[-1].term}, and never again."
+            question = "Does the election timer go on after an election without a winner?"
+            return Cause(ELECTION, evidence, question, "F2.Candidates.4, F2.Followers.2")
+        return Cause(ELECTION, evidence, "Is the election timer still running?", "F2.Followers.2")
+
+    # Replication
+
+    def _of_replication(self, leader: str, appends: list[Message]) -> Optional[Cause]:
+        followers = [name for name in self._connected if name != leader]
+        causes = [cause for name in followers if (cause := self._of_follower(name, leader, appends))]
+        return causes[0] if len(self._connected) - len(causes) < self._majority else None
+
+    def _of_follower(self, name: str, leader: str, appends: list[Message]) -> Optional[Cause]:
+        requests = [message.append_entries for message in appends if message.receiver == name]
+        answers = [each for each in self._among if (each.sender, each.receiver) == (name, leader)]
+        replies = [message for message in answers if message.answers(AppendEntries)]
+        if not requests:
+            others = listed(sorted({message.receiver for message in appends}))
+            evidence = f"{leader} leads, and sends AppendEntries to {others}, but none to {name}."
+            question = "Does it wait for one follower's reply before it sends to the next, or forever for a lost one?"
+            return Cause(REPLICATION, evidence, question, "F2.Leaders.1, F2.Leaders.3")
+        if not replies and all(message.is_for_clients for message in answers):
+            evidence = f"{name} answers none of the {len(requests)} AppendEntries of {leader}, the leader."
+            question = "Is it blocked, or does it skip the reply when it rejects entries?"
+            return Cause(REPLICATION, evidence, question, "F2.Followers.1, F2.AppendEntries.2")
+        # Some programs accept every heartbeat, so look at the requests with entries if there are any.
+        replies = [message for message in replies if message.append_entries.entries] or replies
+        if not replies or any(message.answer is not False for message in replies):
+            return None
+        evidence = f"{name} rejects {len(replies)} AppendEntries of {leader}, the leader, in a row"
+        last = replies[-1].rpc
+        if last is not None and last.reply is not None and last.reply.term > last.request.term:
+            evidence += f", because it is in term {last.reply.term}, and {leader} in term {last.request.term}."
+            return Cause(REPLICATION, evidence, "Does a reply with a newer term make it step down?", "F2.AllServers.2")
+        first, final = replies[0].append_entries.prev_log_index, replies[-1].append_entries.prev_log_index
+        if final >= first and final > 1:
+            moves = f"stays at {final}" if final == first else f"even rises from {first} to {final}"
+            question = "Does the leader move next_index back after a rejection?"
+            return Cause(REPLICATION, f"{evidence}, and prev_log_index {moves}.", question, "F2.Leaders.3.2")
+        if final > 1:
+            evidence += f", and prev_log_index only goes back from {first} to {final}."
+            return Cause(REPLICATION, evidence, "Does the leader try again at once?", "F2.Leaders.3.2")
+        question = "Does the follower accept entries at the start of the log, and does next_index stop there?"
+        evidence += f", although prev_log_index is down to {final}."
+        return Cause(REPLICATION, evidence, question, "F2.AppendEntries.2, F2.Leaders.3.2")
+
+    # The commit, and the answer
+
+    def _of_commit(self, leader: str, appends: list[Message]) -> Optional[Cause]:
+        requests = [message.append_entries for message in appends if message.receiver in self._connected]
+        commit, term = requests[-1].leader_commit, requests[-1].term
+        if requests[0].leader_commit < commit:
+            evidence = f"{leader} leads, and leader_commit rises from {requests[0].leader_commit} to {commit}. "
+            question = "Does it apply each committed entry, and then answer the client that waits for it?"
+            return Cause(ANSWER, evidence + self._answers_of(leader), question, "F2.Leaders.2, F2.AllServers.1")
+        accepting = sorted({each.sender for each in self._among if each.accepts_entries() and each.term == term})
+        ends = [request.prev_log_index + len(request.entries) for request in requests]
+        if not accepting or any(message.has_unread_entries for message in appends):
+            return None
+        if max(ends) == ends[0] and max(ends) <= commit + 1:
+            evidence = f"{leader} leads, but sends no new entries. {self._answers_of(leader)}"
+            question = "Does it append each client's command to its log, and send it without waiting for anything?"
+            return Cause(REPLICATION, evidence, question, "F2.Leaders.2, F2.Leaders.3")
+        evidence = f"{leader} leads term {term}, and sends entries up to {max(ends)}. They are accepted by "
+        evidence += f"{listed(accepting)}, but leader_commit stays at {commit}."
+        if len(accepting) + 1 == self._majority:
+            evidence += f" Together with {leader}, that is just a majority."
+            return Cause(COMMIT, evidence, "Does the leader count itself?", "F2.Leaders.4")
+        question = "Does the leader raise match_index, and then look for an index that a majority has?"
+        return Cause(COMMIT, evidence, question, "F2.Leaders.3.1, F2.Leaders.4")
+
+    def _answers_of(self, server: str) -> str:
+        asked = (each for each in self._arrived if each.receiver == server and each.sender not in self._names)
+        answers = (each for each in self._sent if each.sender == server and each.receiver not in self._names)
+        return f"From clients, {server} gets {kinds(asked)}; it answers with {kinds(answers)}."
+
+
+def kinds(messages: Iterable[Message]) -> str:
+    """Return how many messages there are of the most frequent types."""
+    counts = Counter(message.kind for message in messages)
+    return ", ".join(f"{count} {kind}" for kind, count in counts.most_common(6)) or "nothing"

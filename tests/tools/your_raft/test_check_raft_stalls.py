@@ -1,0 +1,96 @@
+"""Why a majority serves no clients: `check-raft` names the first step that does not happen, and the rule."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+from planted_rafts import ANSWERS, SOUND, STALLS, Variant, without_states
+from virtual_rafts import check_virtually
+
+from raft_threads.learn.your_raft.check_raft import faults
+from raft_threads.learn.your_raft.check_raft.exceptions import Exceptions
+
+LATE_IN_A_RUN = "an old leader restarts the timer"
+
+
+@pytest.fixture(autouse=True)
+def little_patience(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(faults.Faults, "_patience", lambda self: 4.0)
+
+
+def explanation(variant: Variant, folder: Path) -> str:
+    said = check_virtually(without_states(variant), folder, seed=0)
+    assert said.code == 2 and said.err.startswith("check-raft: a majority is connected, but has not served"), said
+    return said.err
+
+
+@pytest.mark.parametrize(
+    "name", [pytest.param(name, marks=[pytest.mark.soak] * (name == LATE_IN_A_RUN)) for name in STALLS]
+)
+def test_a_planted_stall_is_explained_by_its_cause(tmp_path: Path, name: str) -> None:
+    assert STALLS[name].rule in explanation(STALLS[name], tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "step", "evidence"),
+    [
+        (
+            "self.id, {self.id}",
+            "self.id, set(); self.votes.add(1); self.role = 0",
+            "an election",
+            "but sends no Append",
+        ),
+        ("granted = term", "granted = False and term", "an election", "votes are denied."),
+        ('self.send(sender, "request_vote_reply"', 'dict(a="request_vote_reply"', "an election", "answers no Request"),
+        ("random.uniform(0.15, 0.3)", "1000", "an election", "None of n1, n2 and n3 sends heartbeats or starts"),
+        ("success = term", "success = False and term", "replication", "although prev_log_index is down to 0"),
+        ("self.log[prev + 1 :]", "[]", "replication", "leads, but sends no new entries"),
+        ("max(self.match_index[sender], matches)", "0", "a commit", "but leader_commit stays at 0"),
+        ('=request["msg_id"]', '=request["msg_id"] + 1000', "the answer to the client", "is their own msg_id: "),
+    ],
+)
+def test_the_first_step_that_does_not_happen_is_named_with_its_evidence(
+    tmp_path: Path, old: str, new: str, step: str, evidence: str
+) -> None:
+    text = explanation(Variant({old: new}), tmp_path)
+    assert f"does not happen: {step}." in text and evidence in text
+
+
+def test_a_leader_that_sends_only_to_the_server_that_is_cut_off_is_not_said_to_send_nothing(tmp_path: Path) -> None:
+    # The leader goes on to the next follower only after a reply.
+    waits = {
+        "                prev = self": """                if other != self.others[self.turn % 2]:
+                    continue
+                prev = self""",
+        "            self.next_index[sender] =": "            self.turn += 1\n            self.next_index[sender] =",
+        "class Server:\n": "class Server:\n    turn = 0\n",
+    }
+    assert "Does it wait for one follower's reply before it sends to the next" in explanation(Variant(waits), tmp_path)
+
+
+def test_with_unknown_messages_it_says_that_it_cannot_tell_and_counts_them(tmp_path: Path) -> None:
+    text = explanation(Variant({**SOUND["unknown messages"].changes, ANSWERS: "if False:"}), tmp_path)
+    assert "We can't tell why" in text and " copy_reply; to clients: " in text and "(F2." not in text
+
+
+@pytest.mark.parametrize(
+    ("printed", "shown"),
+    [
+        (
+            'Traceback (most recent call last):\n  File "a.py", line 1\n    g()\n  File "a.py", line 7, in g\nEmpty',
+            'Empty (File "a.py", line 7, in g)',
+        ),
+        ('Exception in thread "main" java.lang.NullPointerException\n\tat A.f(A.java:3)', "NullPointerException"),
+        ("thread 'main' panicked at src/main.rs:2:5:\nindex out of bounds", "src/main.rs:2:5: index out of bounds"),
+        ("panic: runtime error: index out of range [3]", "index out of range [3]"),
+        ("raft.rb:4:in `apply': undefined method `x' (NoMethodError)", "(NoMethodError)"),
+        ("TypeError: x is \x1b[1mundefined", "x is \\x1b[1mundefined"),
+    ],
+)
+def test_the_first_exception_is_found_in_many_languages(printed: str, shown: str) -> None:
+    exceptions = Exceptions()
+    for number, line in enumerate(["INFO no Error so far", *printed.splitlines(), "KeyError: the second one"]):
+        exceptions.hear("n1", line, number)
+    (line,) = exceptions.lines()
+    assert line.endswith(shown)
