@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import logging
 import os
 import reprlib
 import traceback
+import weakref
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from types import CoroutineType, GeneratorType
 from typing import Any, Callable
 
@@ -14,9 +17,24 @@ from raft_threads.server.network.client_messages import MACHINE_FAILED, QueryFai
 from raft_threads.server.storage.interface import StorageError
 from raft_threads.state_machine import LazyRecords, StateMachine
 
+logger = logging.getLogger(__name__)
+
 METHODS = ("apply", "query", "capture", "restore", "check")
 # An exception's text may quote a whole command, but our message must fit into the JSON line of an answer.
 LONGEST_TEXT = 1000
+READS_TWICE = "reads its records twice, but the second time there are none; begin with `records = list(records)`"
+
+# The state machines that servers have started with, by `id`, because they need not be hashable.
+_used: weakref.WeakValueDictionary[int, StateMachine] = weakref.WeakValueDictionary()
+
+
+def warn_if_used_before(server: str, machine: StateMachine) -> None:
+    """Warn if another server has started with `machine`. It is no error, because a machine without state works."""
+    if id(machine) in _used:
+        advice = "so commands may be applied twice; give each server a new one"
+        logger.warning("%s: another server has used this %s, %s", server, type(machine).__name__, advice)
+    with suppress(TypeError):  # a class with __slots__ has no weak references
+        _used[id(machine)] = machine
 
 
 class StateMachineError(Exception):
@@ -26,6 +44,28 @@ class StateMachineError(Exception):
     def original(self) -> Exception:
         """The exception that the method raised, or this one if it raised none."""
         return self.__cause__ if isinstance(self.__cause__, Exception) else self
+
+
+class WatchedRecords(Iterator[bytes]):
+    """A snapshot's records. It notes how many bytes were read, and whether a loop began after the last record."""
+
+    def __init__(self, records: Iterable[bytes]) -> None:
+        self.bytes_read = 0
+        self.read_again = self._ended = False
+        self._records = self._count(records)
+
+    def _count(self, records: Iterable[bytes]) -> Iterator[bytes]:
+        for record in records:
+            self.bytes_read += len(record)
+            yield record
+        self._ended = True
+
+    def __iter__(self) -> Iterator[bytes]:
+        self.read_again = self._ended
+        return self._records
+
+    def __next__(self) -> bytes:
+        return next(self._records)
 
 
 class CheckedMachine:
@@ -92,8 +132,20 @@ class CheckedMachine:
             raise StateMachineError(self._raised("capture", error)) from error
 
     def restore(self, records: Iterable[bytes]) -> None:
-        """Replace the state. Raises ValueError for an invalid record."""
-        self._hand_over("restore", records)
+        """Replace the state. Raises ValueError for an invalid record.
+
+        A `restore` that first calls `check` finds no records left, and the server would continue with an empty state.
+        One that reads in batches also asks again after the end, but loses nothing. `capture` tells them apart.
+        """
+        watched = WatchedRecords(records)
+        try:
+            self._hand_over("restore", watched)
+        except (ValueError, StateMachineError) as error:
+            if watched.read_again:
+                raise StateMachineError(f"{self._says('restore', READS_TWICE)} ({error})") from error
+            raise
+        if watched.read_again and sum(map(len, self.capture())) < watched.bytes_read:
+            raise StateMachineError(self._says("restore", READS_TWICE))
 
     def check(self, records: Iterable[bytes]) -> None:
         """Raise ValueError for an invalid record."""
@@ -110,13 +162,18 @@ class CheckedMachine:
             raise ValueError(f"{error} (says {self._class}.{method})") from error
         except BaseException as error:
             raise StateMachineError(self._raised(method, error)) from error
+        self._check_that_it_ran(method, returned, StateMachineError)
+
+    def _check_that_it_ran(self, method: str, returned: Any, failure: Callable[[str], Exception]) -> None:
         if isinstance(returned, (GeneratorType, CoroutineType)):
             returned.close()
-            raise StateMachineError(self._says(method, "uses `yield` or `async`, so its body never runs"))
+            raise failure(self._says(method, "uses `yield` or `async`, so its body never runs"))
 
     def _as_bytes(self, method: str, verb: str, value: Any, failure: Callable[[str], Exception]) -> bytes:
         """Return `value` as bytes that can't change. Sessions keep results, and snapshots are written later."""
         if not isinstance(value, (bytes, bytearray, memoryview)):
+            if verb == "returned":
+                self._check_that_it_ran(method, value, failure)
             advice = "is a `return` missing?" if value is None else "encode it"
             raise failure(self._says(method, f"{verb} {reprlib.repr(value)} instead of bytes; {advice}"))
         return bytes(value)

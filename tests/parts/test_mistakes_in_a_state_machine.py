@@ -1,5 +1,6 @@
 """docs/your-own.md: a mistake in the user's state machine gets one line that names it, and loses nothing (§2)."""
 
+import itertools
 import logging
 import sys
 import threading
@@ -161,6 +162,16 @@ def restore_that_yields(self, records):
     yield
 
 
+def restore_after_check(self, records):
+    self.check(records)
+    Counter.restore(self, records)
+
+
+def restore_in_a_second_loop(self, records):
+    assert all(record.isdigit() for record in records)
+    self.total = sum(map(int, records))
+
+
 class Forgetful(StateMachine):
     apply, query, capture = Counter.apply, Counter.query, Counter.capture
 
@@ -172,16 +183,53 @@ class Forgetful(StateMachine):
         (counter_with(restore=raises(ValueError("no"))), "no (says Mine.restore)"),
         (counter_with(restore=restore_that_yields), "Mine.restore uses `yield`"),
         (Forgetful(), "Forgetful.restore is missing"),
+        (counter_with(restore=restore_after_check), "Mine.restore reads its records twice"),
+        (counter_with(restore=restore_in_a_second_loop), "Mine.restore reads its records twice"),
     ],
-    ids=["TypeError", "ValueError", "yield", "inherited"],
+    ids=["TypeError", "ValueError", "yield", "inherited", "check first", "two loops"],
 )
 def test_a_wrong_restore_stops_the_server_before_it_answers_from_an_empty_state(tmp_path, caplog, machine, words):
     with serving(tmp_path) as (server, client):
         client.execute(b"count")
+        server.node.propose_many([b"count"] * 9, PATIENCE)
         server.node.take_snapshot(PATIENCE)
     with serving(tmp_path, machine) as (server, _):
         failure_of(server.node)
     assert words in complaints(caplog)[-1]
+
+
+def test_restore_may_read_its_records_in_batches(tmp_path):
+    """It then asks for more after the end, like one that reads them twice, but it has missed nothing."""
+
+    def restore(self, records):
+        while batch := list(itertools.islice(records, 100)):
+            self.total = int(batch[-1])
+
+    with serving(tmp_path) as (server, client):
+        client.execute(b"count")
+        server.node.take_snapshot(PATIENCE)
+    with serving(tmp_path, counter_with(restore=restore)) as (server, client):
+        assert client.query(b"total") == b"1"
+
+
+def test_a_state_machine_that_another_server_has_had_is_warned_about(tmp_path, caplog):
+    """It is no error, because one without a state, or one that `restore` resets, works."""
+    machine = Counter()
+    new_server(tmp_path, machine).stop()
+    with new_server(tmp_path, machine):
+        assert complaints(caplog) == [], "the first server never ran"
+    with new_server(tmp_path, machine):
+        (complaint,) = complaints(caplog)
+    assert complaint.startswith("n1: another server has used this Counter, so commands may be applied twice")
+
+
+def test_an_async_method_is_named_as_such(tmp_path):
+    async def query(self, query):
+        return b""
+
+    with serving(tmp_path, counter_with(query=query)) as (server, client):
+        with pytest.raises(NotExecuted, match="Mine.query uses `yield` or `async`"):
+            client.query(b"total")
 
 
 @pytest.mark.parametrize("error", [KeyError("x"), OSError("mine"), SystemExit(3)], ids=repr)

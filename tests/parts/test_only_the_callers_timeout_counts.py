@@ -14,7 +14,7 @@ from raw_sockets import PATIENCE
 
 from raft_threads import Client, NotExecuted, OutcomeUnknown
 from raft_threads.server.client import leader_requests
-from raft_threads.server.network import connection, rpc_server
+from raft_threads.server.network import connection, dialling, rpc_server
 from raft_threads.server.network.client_messages import Progress, ProgressRequest
 from raft_threads.server.network.connection import CannotConnect
 
@@ -43,8 +43,11 @@ def test_a_slow_method_is_waited_for_as_long_as_the_server_says_that_it_works(tm
     with serving(tmp_path, slow) as (server, client):
         client._register(client._deadline())
         monkeypatch.setattr(leader_requests.LeaderRequests, "_is_working", ask_patiently)
-        monkeypatch.setattr(leader_requests, "ATTEMPT_TIMEOUT", 0.05)
-        monkeypatch.setattr(leader_requests, "GRACE", 0.05)
+        monkeypatch.setattr(leader_requests, "ATTEMPT_TIMEOUT", 0.01)
+        monkeypatch.setattr(leader_requests, "GRACE", 0.01)
+        # On a busy machine, the client could wake up too late to ask. So its clock only advances with each question.
+        for module in (connection, dialling):
+            monkeypatch.setattr(module, "CLOCK", SimpleNamespace(monotonic=lambda: 0.015 * len(answers)))
         assert call(client, b"slow") == b"done"
     assert calls == [b"slow"]
 

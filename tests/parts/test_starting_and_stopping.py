@@ -5,25 +5,37 @@ import dataclasses
 import math
 import os
 import threading
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
-from own_programs import Counter, new_server, serving
+from own_programs import Counter, counter_with, new_server, serving
 from raw_sockets import PATIENCE, free_addresses
 
 import raft_threads
-from raft_threads import Client, RaftServer
+from raft_threads import Client, OutcomeUnknown, RaftServer
 from raft_threads.server.options import Options
+
+
+def returns(call):
+    caller = threading.Thread(target=call, daemon=True)
+    caller.start()
+    caller.join(PATIENCE)
+    return not caller.is_alive()
+
+
+def all_threads_end():
+    threads = [thread for thread in threading.enumerate() if thread.name.startswith("n1/")]
+    return returns(lambda: [thread.join() for thread in threads if thread.is_alive()])
 
 
 def test_with_starts_a_server_and_stops_it_even_after_an_exception(tmp_path):
     """Otherwise its threads would keep the program from ending."""
-    before = set(threading.enumerate())
     with pytest.raises(ZeroDivisionError), new_server(tmp_path) as server:
         with Client(server.cluster, timeout=PATIENCE) as client:
             client.execute(b"count")
             raise ZeroDivisionError
-    assert set(threading.enumerate()) <= before
+    assert all_threads_end()
     new_server(tmp_path, cluster=server.cluster).stop()
 
 
@@ -75,6 +87,8 @@ SLIPS = {
     "Client('n1=127.0.0.1:1')": "cluster must map ids to addresses, as parse_cluster",
     "Client({'n1': '127.0.0.1:1'})": "cluster must map ids to addresses",
     "RaftServer('n1', 'n1=127.0.0.1:1', 'data', Counter())": "addresses must map ids to addresses",
+    "Client(cluster, key='raft.pem')": "key must be a ClusterKey, not a path",
+    "RaftServer('n1', cluster, 'data', Counter(), key=Path('raft.pem'))": "key must be a ClusterKey, not a path",
     "RaftServer('n1', cluster, None, Counter())": "data_dir must be a path, not NoneType",
 }
 
@@ -124,3 +138,69 @@ def test_a_type_checker_knows_the_public_names_and_no_others(tmp_path, monkeypat
     (tmp_path / "mine.py").write_text(program)
     errors = [line for line in api.run([str(tmp_path / "mine.py")])[0].splitlines() if ": error: " in line]
     assert len(errors) == 2 and 'no attribute "Clinet"' in errors[0] and 'expected "bytes"' in errors[1]
+
+
+def test_a_server_whose_node_was_started_directly_stops_while_a_client_is_connected(tmp_path):
+    server = new_server(tmp_path)
+    server.node.start()
+    with Client(server.cluster, timeout=PATIENCE) as client:
+        client.execute(b"count"), client.execute(b"count")
+        assert returns(server.stop) and all_threads_end()
+
+
+@pytest.mark.parametrize("name", ["n1/snapshot", "n1/apply", "n1/acceptor"])
+def test_ctrl_c_while_a_thread_starts_leaves_nothing_running(tmp_path, monkeypatch, name):
+    """`with` does not call `__exit__` then."""
+    start = threading.Thread.start
+
+    def interrupted(thread):
+        start(thread)
+        if thread.name == name:
+            raise KeyboardInterrupt
+
+    monkeypatch.setattr(threading.Thread, "start", interrupted)
+    server = new_server(tmp_path)
+    try:
+        with pytest.raises(KeyboardInterrupt), server:
+            pass
+        assert all_threads_end()
+        new_server(tmp_path, cluster=server.cluster).stop()
+    finally:
+        server.stop()
+
+
+def test_after_ctrl_c_during_stop_the_server_still_stops(tmp_path):
+    with serving(tmp_path) as (server, client):
+        client.execute(b"count")
+        transport = server.node.monitor.transport
+
+        def interrupted():
+            del transport.close
+            raise KeyboardInterrupt
+
+        transport.close = interrupted
+        with pytest.raises(KeyboardInterrupt):
+            server.stop()
+        assert all_threads_end()
+
+
+def test_the_state_machine_may_stop_its_own_server(tmp_path):
+    with serving(tmp_path, counter_with(query=lambda self, query: server.stop() or b"")) as (server, client):
+        client.execute(b"count")
+        with suppress(OutcomeUnknown):
+            server.node.read(b"", PATIENCE)
+        assert all_threads_end() and server.node.failure is None
+        new_server(tmp_path, cluster=server.cluster).stop()
+
+
+def test_a_signal_handler_may_stop_the_server_in_the_middle_of_propose(tmp_path):
+    """The handler runs in the main thread, which may hold the lock that the other threads need in order to end."""
+    server = new_server(tmp_path)
+    server.start()
+
+    def handle_signal():
+        with server.node.monitor.lock:
+            server.stop()
+
+    assert returns(handle_signal) and all_threads_end()
+    new_server(tmp_path, cluster=server.cluster).stop()

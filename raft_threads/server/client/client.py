@@ -17,7 +17,7 @@ from raft_threads.server.client.one_cluster import OneCluster
 from raft_threads.server.client.server_reports import ServerReport, ask_all_servers, ask_server
 from raft_threads.server.client.session import ClientSession
 from raft_threads.server.network.addresses import Address, parse_cluster, refuse_unreachable
-from raft_threads.server.network.call_arguments import checked_bytes, checked_servers, checked_timeout
+from raft_threads.server.network.call_arguments import check_key, checked_bytes, checked_servers, checked_timeout
 from raft_threads.server.network.client_messages import (
     LONGEST_REQUEST_TIMEOUT,
     Change,
@@ -81,6 +81,7 @@ class Client:
         self._cluster = checked_servers("cluster", cluster)
         if not self._cluster:
             raise ValueError("cluster must have at least one server")
+        check_key(key)
         self._connect = partial(connect, Hello(cluster_name, first_servers=()), key)
         self._timeout = checked_timeout(timeout)
         self._runtime = runtime

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Mapping
 from numbers import Real
 
@@ -27,6 +28,12 @@ def checked_timeout(timeout: float) -> float:
     if not isinstance(timeout, (float, Real)) or timeout != timeout:
         raise TypeError(f"timeout must be a number of seconds, not {timeout!r}; math.inf waits as long as it takes")
     return min(timeout, LONGEST_TIMEOUT)
+
+
+def check_key(key: object) -> None:
+    """Raise TypeError if `key` is the name of a key file. That would fail only at the first connection."""
+    if isinstance(key, (str, bytes, os.PathLike)):
+        raise TypeError("key must be a ClusterKey, not a path; pass raft_threads.server.network.keys.ClusterKey(path)")
 
 
 def checked_servers(name: str, servers: Mapping[str, Address]) -> dict[str, Address]:
