@@ -208,9 +208,11 @@ def test_a_message_shows_its_fields_and_can_wait_or_be_lost(page: Browser, url: 
 def test_a_line_drawn_with_the_mouse_cuts_the_links_that_it_crosses(page: Browser, url: str) -> None:
     """Between n1 and all others."""
     pause_at(page, url, 100_000)
-    page.mouse("mousePressed", 120, 260, button="left", clickCount=1)
-    page.mouse("mouseMoved", 300, 270, button="left", buttons=1)
-    page.mouse("mouseReleased", 560, 270, button="left", clickCount=1)
+    top = box_of(page, "[data-server=n1] .disc")
+    x, y = top["x"] + top["width"] / 2, top["bottom"] - 20
+    page.mouse("mousePressed", x - 120, y, button="left", clickCount=1)
+    page.mouse("mouseMoved", x, y, button="left", buttons=1)
+    page.mouse("mouseReleased", x + 120, y, button="left", clickCount=1)
     page.until("document.querySelector('.cuts path')")
     assert headline(page) == "The network is partitioned."
 
