@@ -10,7 +10,7 @@ from doubles import Background, Bench
 from fake_cluster import FakeServer, SharedLog, client_of, lead
 from lines import Line
 from own_programs import counter_with, serving
-from raw_sockets import PATIENCE
+from raw_sockets import PATIENCE, free_addresses
 
 from raft_threads import Client, NotExecuted, OutcomeUnknown
 from raft_threads.server.client import leader_requests
@@ -152,3 +152,23 @@ def test_a_timeout_may_be_longer_than_a_request_can_say(tmp_path, timeout, sessi
     with serving(tmp_path) as (server, _), Client(server.cluster, timeout=timeout, sessions=sessions) as client:
         assert (client.execute(b"count"), client.query(b"total")) == (b"1", b"1")
         assert client.take_snapshot("n1").startswith("a snapshot has replaced")
+
+
+def test_a_thread_does_not_wait_beyond_its_timeout_for_another_one_that_opens_the_session():
+    """Locks are not fair: while no server answers, the other threads could take turns at it forever."""
+    entered, finish = threading.Event(), threading.Event()
+
+    def connect_slowly(hello, key, address, timeout):
+        entered.set()
+        finish.wait(PATIENCE)
+        raise CannotConnect("timed out")
+
+    with Client(free_addresses("n1"), timeout=0.01, connect=connect_slowly) as client:
+        first = Background(lambda: pytest.raises(NotExecuted, client.execute, b"count"))
+        try:
+            entered.wait(PATIENCE)
+            with pytest.raises(NotExecuted, match="within 0.01 s, while another thread tried to open the session"):
+                client.execute(b"count")
+        finally:
+            finish.set()
+        first.result()

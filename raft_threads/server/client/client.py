@@ -187,7 +187,7 @@ class Client:
         expiries = 0
         with session.command(deadline) as sequence:
             while True:
-                client_id = session.client_id(lambda: self._register(deadline))
+                client_id = session.client_id(lambda: self._register(deadline), deadline)
 
                 def numbered(patience: float, client_id: int = client_id) -> Command:
                     return Command(command, patience, client_id, sequence, session.first_unanswered())
@@ -195,7 +195,7 @@ class Client:
                 try:
                     return self._leader.ask(CommandResult, numbered, deadline, Repeating.SAFE)
                 except SessionExpired as expired:
-                    session.expired(client_id)
+                    session.expired(client_id, deadline)
                     expiries += 1
                     self._leader.back_off(expiries, deadline, str(expired))
 
