@@ -27,7 +27,7 @@ def add_cluster_arguments(parser: Any, required: bool = True, name: str = "raft"
         default=name,
         type=parse_name,
         metavar="NAME",
-        help="the cluster's name; servers and clients with another name are refused (default: raft)",
+        help="the cluster's name; servers and clients with another name are rejected (default: raft)",
     )
     parser.add_argument(
         "--key-file",

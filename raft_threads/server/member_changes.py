@@ -11,7 +11,7 @@ from raft_threads.configuration import MAX_SERVERS, Configuration, Member, Membe
 from raft_threads.server.network.addresses import parse_address, parse_cluster, refuse_unreachable
 from raft_threads.server.network.client_messages import Change, ChangeMembers, NotExecuted
 
-CHANGE_UNDER_WAY = "another membership change is under way; wait until it is complete"
+CHANGE_UNDER_WAY = "another membership change is in progress; wait until it is complete"
 
 
 def new_members(request: ChangeMembers, configuration: Configuration) -> Members:

@@ -144,7 +144,7 @@ def small() -> Script:
     script.receive("n1", "n2", WRITE, leader_id="n1", last_log_index=1, last_log_term=1)
     script.event(events.EntriesAppended, "n2", entries=WRITE.entries)
     script.answer("n1", "n2", WRITE, DONE)
-    script.give_up("n1", "n3", WRITE, "the connection is cut")
+    script.give_up("n1", "n3", WRITE, "the network is partitioned")
     script.hear("n1", "n2", WRITE, DONE, commit_index=1)
     script.event(events.CommitAdvanced, "n1", previous=0)
     script.event(events.Applied, "n1", {"last_applied": 1}, entry=WRITE.entries[0], result=b'{"ok":true}')

@@ -144,7 +144,7 @@ def test_a_change_is_refused_while_the_servers_of_another_one_catch_up():
     n1 = leader(1)
 
     membership.begin_change(n1, WITH_N4, now=0.0)
-    with pytest.raises(membership.ChangeRefused, match="under way"):
+    with pytest.raises(membership.ChangeRefused, match="in progress"):
         membership.begin_change(n1, WITH_N5, now=0.0)
 
     membership.give_up_change(n1)

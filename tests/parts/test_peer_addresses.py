@@ -102,6 +102,6 @@ def test_servers_that_refuse_each_other_say_so_once_as_a_warning(listening, capl
         with pytest.raises(PeerDidNotAnswer):
             n1.call("n2", REQUEST, 20.0)
     assert [record.getMessage() for record in caplog.records if record.levelname == "WARNING"] == [
-        "n9 refuses n1 at 127.0.0.1: this is server n9, not n2; check the addresses",
-        "n2 refuses n1: this is server n9, not n2; check the addresses",
+        "n9 rejects n1 at 127.0.0.1: this is server n9, not n2; check the addresses",
+        "n2 rejects n1: this is server n9, not n2; check the addresses",
     ]

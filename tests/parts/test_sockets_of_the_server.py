@@ -169,8 +169,8 @@ def test_a_server_that_refuses_another_says_so_once_and_what_to_do(caplog: pytes
                 assert "empty" not in refusal_of(peer)
     logged = [(record.levelname, record.getMessage()) for record in caplog.records]
     assert logged == [
-        ("WARNING", f"n1 refuses n2 at 127.0.0.1: n2 and n1 belong to different clusters; {ONE_CLUSTER_ADVICE}"),
-        ("WARNING", "n1 refuses n3 at 127.0.0.1: this is cluster 'raft', not 'other'"),
+        ("WARNING", f"n1 rejects n2 at 127.0.0.1: n2 and n1 belong to different clusters; {ONE_CLUSTER_ADVICE}"),
+        ("WARNING", "n1 rejects n3 at 127.0.0.1: this is cluster 'raft', not 'other'"),
     ]
 
 

@@ -177,7 +177,7 @@ def test_after_a_refusal_the_next_call_succeeds() -> None:
 
     addresses = free_addresses("n1", "n2")
     with transport_to(addresses) as n1, transport_to(addresses, "n2", handle=handle):
-        with pytest.raises(PeerDidNotAnswer, match="n2 refused request_vote: this server is stopping"):
+        with pytest.raises(PeerDidNotAnswer, match="n2 rejected request_vote: this server is stopping"):
             n1.call("n2", vote(1), PATIENCE)
         assert n1.call("n2", vote(2), PATIENCE) == RequestVoteReply(2, True)
 

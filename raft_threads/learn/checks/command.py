@@ -77,7 +77,7 @@ def check_file(arguments: argparse.Namespace) -> int:
         history = read_history(content_of(arguments.file))
         operations = history.operations()
         if all(operation.returned is None for operation in operations):
-            raise BadHistory("nothing to judge: it has no answers")
+            raise BadHistory("nothing to check: it has no answers")
     except (OSError, BadHistory) as error:
         what = error.strerror if isinstance(error, OSError) and error.strerror else error
         print(printable(f"raft-threads check-history: {arguments.file}: {what}"), file=sys.stderr)

@@ -77,10 +77,10 @@ class CuttableTransport:
     def call(self, peer: str, request: Request, timeout: float) -> Reply:
         """Send `request`, unless that link is cut. Lose the reply if the other link is cut by then."""
         if self._network.is_cut(self._server, peer):
-            raise PeerDidNotAnswer("the connection is cut")
+            raise PeerDidNotAnswer("the network is partitioned")
         reply = self._transport.call(peer, request, timeout)
         if self._network.is_cut(peer, self._server):
-            raise PeerDidNotAnswer("the connection is cut, and the reply is lost")
+            raise PeerDidNotAnswer("the network is partitioned, and the reply is lost")
         return reply
 
     def close(self) -> None:

@@ -1,7 +1,7 @@
 """`raft-threads check-trace FILE...`: which rule does a Raft break? It reads what any program prints.
 
 `docs/your-own-raft.md` says what to print. Traces of our own servers can be checked, too. Exit codes: 0 nothing is
-wrong in this run, 1 something is, 2 wrong arguments or nothing to judge.
+wrong in this run, 1 something is, 2 wrong arguments or nothing to check.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ def add_check_trace(commands: Any) -> None:
     add("--roles", metavar="A,B,C", help="the names of roles that are printed as 0, 1, 2")
     add("-o", "--output", type=Path, metavar="TRACE", help="write a trace, for diagrams and the lab")
     parser.epilog = (
-        "Exit codes: 0 nothing is wrong in this run; 1 something is; 2 wrong arguments, or nothing to judge."
+        "Exit codes: 0 nothing is wrong in this run; 1 something is; 2 wrong arguments, or nothing to check."
     )
     parser.set_defaults(parser=parser, complete=complete, run=run_check_trace)
 
@@ -121,7 +121,7 @@ def name_of(run: Verdict) -> str:
 
 
 def refuse(why: str) -> int:
-    """Say why there is nothing to judge."""
+    """Say why there is nothing to check."""
     print(f"check-trace: {printable(why)}", file=sys.stderr)
     return NOT_JUDGED
 

@@ -33,7 +33,7 @@ def mistake_of(finding: Finding) -> Mistake:
 
 def sentence(finding: Finding) -> str:
     """Return what is wrong. If a property of Fig. 3 is lost, name it."""
-    return f"{finding.property} is lost: {finding.sentence}." if finding.is_lost else f"{finding.sentence}."
+    return f"{finding.property} is violated: {finding.sentence}." if finding.is_lost else f"{finding.sentence}."
 
 
 def broken(verdict: Verdict, without: Sequence[str] = ()) -> Iterator[str]:
@@ -116,7 +116,7 @@ def on_logs(verdict: Verdict) -> Iterator[tuple[str, str]]:
         yield "index", f'The first entry in "log" has index {verdict.states.first_index}. If not, print "first_index".'
     if verdict.states.logs.gap is not None:
         place, index = verdict.states.logs.gap
-        yield "unseen", f"{place}: this log begins after a gap. Its entries up to {index} are not judged."
+        yield "unseen", f"{place}: this log begins after a gap. Its entries up to {index} are not checked."
 
 
 def on_names(verdict: Verdict) -> Iterator[tuple[str, str]]:

@@ -284,7 +284,7 @@ def _value_in(answer: bytes, name: str = "ok", *types: type[Any]) -> Any:
     except (ValueError, RecursionError) as error:
         raise _unexpected(answer) from error
     if result.get("ok") is False:
-        raise RefusedByStore(str(result.get("error", "the store refused the command")))
+        raise RefusedByStore(str(result.get("error", "the store rejected the command")))
     if result.get("ok") is not True or name not in result or type(result[name]) not in (types or (bool,)):
         raise _unexpected(answer)
     return result[name]

@@ -9,7 +9,7 @@ from raft_threads.messages import Reply, Request
 
 HandleRequest = Callable[[str, Request], Reply]
 # In the reason for a failed call: the peer runs, but won't talk to us until an operator acts.
-REFUSED_US = " refused us: "
+REFUSED_US = " rejected us: "
 
 
 class PeerDidNotAnswer(Exception):

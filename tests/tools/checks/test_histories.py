@@ -209,7 +209,7 @@ def typed(text: str) -> io.TextIOWrapper:
     "lines", [[], [""], [event("invoke", "put", 1)], [event("invoke", "get"), event("fail", "get")]]
 )
 def test_a_history_without_answers_is_not_called_linearizable(say: Say, lines: list[str]) -> None:
-    error = "raft-threads check-history: h: nothing to judge: it has no answers\n"
+    error = "raft-threads check-history: h: nothing to check: it has no answers\n"
     assert checked(say, *lines) == (2, "", error)
 
 

@@ -28,7 +28,7 @@ def test_the_text_has_a_column_for_each_server_and_a_line_for_each_event() -> No
     script = small()
     script.around(environment.LinksCut, links=(("n2", "n3"), ("n3", "n2")))
     script.event(events.ElectionTimerSet, "n2", timeout=0.2)
-    lost = "LOST: the connection is cut"
+    lost = "LOST: the network is partitioned"
     assert draw_text(script.run()) == [
         "  seconds  n1  n2  n3",
         " 0.000000  F0          n1 starts",

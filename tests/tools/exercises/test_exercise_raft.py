@@ -290,7 +290,7 @@ def test_the_exercises_for_whole_modules_use_the_same_search(
     wrong = text.replace("(last_log_term, last_log_index) >= (log.last_term, log.last_index)", "True")
     (copy / "raft_threads" / "election.py").write_text(wrong, encoding="utf-8")
     said = story_of_a_run(copy)
-    assert "With our is_at_least_as_up_to_date in place of yours" in said and "is lost: " in said
+    assert "With our is_at_least_as_up_to_date in place of yours" in said and "is violated: " in said
 
 
 # What `run` shows

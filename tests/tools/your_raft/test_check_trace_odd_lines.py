@@ -54,7 +54,7 @@ def test_first_index_counts_in_the_first_line_of_a_server(check: Check) -> None:
 
 def test_a_log_that_is_only_a_snapshot_is_not_older_than_all_others(check: Check) -> None:
     said = check(line(1, "candidate", term=2, log=[], first_index=9), line(2, term=2, log=[1], first_index=1))
-    assert said.code == 0 and "all:1: this log begins after a gap. Its entries up to 8 are not judged." in said.out
+    assert said.code == 0 and "all:1: this log begins after a gap. Its entries up to 8 are not checked." in said.out
 
 
 class CompactingRaft(SmallRaft):

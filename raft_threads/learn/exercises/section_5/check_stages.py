@@ -109,7 +109,7 @@ def report_trouble(
 
 def told(attempt: Attempt, trouble: Trouble, directory: Path) -> list[str]:
     """Return the story of a run that went wrong, and its end as a picture. Draw all of it in run.svg."""
-    lost = f"{trouble.lost} is lost: " if trouble.lost in PROPERTIES else ""
+    lost = f"{trouble.lost} is violated: " if trouble.lost in PROPERTIES else ""
     lines = [
         *textwrap.wrap(attempt.story, WIDTH),
         "",

@@ -147,7 +147,7 @@ def a_heartbeat_does_not_fit(cluster: DirectedCluster) -> str:
     cluster.start_election("n3")
     cluster.reach("n3", commit_index=2)
     hear_an_empty_heartbeat(cluster, "n3")
-    return "n1 refused it, because its entry 2 is of another term."
+    return "n1 rejected it, because its entry 2 is of another term."
 
 
 @schedule(LEADER_COMPLETENESS)
