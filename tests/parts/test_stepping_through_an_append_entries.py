@@ -73,5 +73,6 @@ def test_an_append_entries_with_one_entry_takes_few_steps_from_the_socket_to_the
     told = " ".join(f"{file}.{name}" for file, name in story)
     assert len(story) <= MOST_STEPS and changes <= MOST_CHANGES_OF_FILE, f"{len(story)}, {changes}: {told}"
     assert (
-        told.startswith("rpc_server._next_message wire.read_message") and "replication.handle_append_entries" in told
+        told.startswith("rpc_server._next_message running_time.monotonic wire.read_message")
+        and "replication.handle_append_entries" in told
     ), told

@@ -79,7 +79,7 @@ def test_messages_under_way_held_back_and_cut_off_and_why_a_server_has_stopped(
     assert shown(cluster, capsys)[4] == [
         f"n1 -> n2 {request}, arrives at {cluster.network.under_way()[0].arrives_ns / 1e9:.6f} s",
         f"n1 -> n3 {request}, held back",
-        "cut: n3→n2",
+        "partition: n3→n2",
     ]
     cluster.disks["n2"].behaviour = DiskBehaviour(failing=True)
     cluster.run_for(1)
