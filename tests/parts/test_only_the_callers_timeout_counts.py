@@ -17,6 +17,7 @@ from raft_threads.server.client import leader_requests
 from raft_threads.server.network import connection, dialling, rpc_server
 from raft_threads.server.network.client_messages import Progress, ProgressRequest
 from raft_threads.server.network.connection import CannotConnect
+from raft_threads.server.system.runtime import Runtime
 
 
 @pytest.fixture
@@ -31,10 +32,10 @@ def test_a_slow_method_is_waited_for_as_long_as_the_server_says_that_it_works(tm
     """The method returns only after the client has asked five times. It gets the real server's answers."""
     calls, answers, finish = [], [], threading.Event()
     slow = counter_with(**{method: lambda self, request: calls.append(request) or (finish.wait(PATIENCE) and b"done")})
-    ask = leader_requests.LeaderRequests._is_working
+    ask = leader_requests._is_working
 
-    def ask_patiently(self, address, timeout):
-        answers.append(ask(self, address, PATIENCE))
+    def ask_patiently(connect, runtime, address, timeout):
+        answers.append(ask(connect, runtime, address, PATIENCE))
         if answers.count(True) == 5:
             finish.set()
         return True
@@ -42,7 +43,7 @@ def test_a_slow_method_is_waited_for_as_long_as_the_server_says_that_it_works(tm
     monkeypatch.setattr(rpc_server, "SLOW_REQUEST", 0.0)
     with serving(tmp_path, slow) as (server, client):
         client._register(client._deadline())
-        monkeypatch.setattr(leader_requests.LeaderRequests, "_is_working", ask_patiently)
+        monkeypatch.setattr(leader_requests, "_is_working", ask_patiently)
         monkeypatch.setattr(leader_requests, "ATTEMPT_TIMEOUT", 0.01)
         monkeypatch.setattr(leader_requests, "GRACE", 0.01)
         # On a busy machine, the client could wake up too late to ask. So its clock only advances with each question.
@@ -172,3 +173,19 @@ def test_a_thread_does_not_wait_beyond_its_timeout_for_another_one_that_opens_th
         finally:
             finish.set()
         first.result()
+
+
+def test_after_a_long_outage_a_silent_server_does_not_keep_the_client_from_the_others():
+    """All servers are silent for an hour, on a clock of the test's own."""
+    clock, waits = SimpleNamespace(now=0.0), []
+
+    def connect_in_vain(hello, key, address, timeout):
+        waits.append(timeout)
+        clock.now += timeout
+        raise CannotConnect("timed out")
+
+    runtime = Runtime(time=SimpleNamespace(monotonic=lambda: clock.now, sleep=lambda seconds: None))
+    with Client(free_addresses("n1", "n2"), timeout=3600, runtime=runtime, connect=connect_in_vain) as client:
+        with pytest.raises(NotExecuted):
+            client.query(b"total")
+    assert max(waits) == 16

@@ -5,6 +5,7 @@ import dataclasses
 import math
 import os
 import threading
+import weakref
 from contextlib import suppress
 from pathlib import Path
 
@@ -204,3 +205,15 @@ def test_a_signal_handler_may_stop_the_server_in_the_middle_of_propose(tmp_path)
 
     assert returns(handle_signal) and all_threads_end()
     new_server(tmp_path, cluster=server.cluster).stop()
+
+
+@pytest.mark.filterwarnings("ignore::ResourceWarning", "ignore::pytest.PytestUnraisableExceptionWarning")
+def test_a_client_that_is_dropped_without_close_frees_its_connection_at_once(tmp_path):
+    """A web handler may make one for each request. Until the collector ran, each would count as a server's client."""
+    with serving(tmp_path) as (server, first):
+        first.execute(b"count")
+        client = Client(server.cluster, timeout=PATIENCE)
+        client.query(b"total")
+        connection = weakref.ref(*client._leader._connections._idle)
+        del client
+        assert connection() is None

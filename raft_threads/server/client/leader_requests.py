@@ -42,9 +42,11 @@ from raft_threads.server.system.runtime import Runtime
 
 # After how many seconds to try another server: if one does not accept the connection; and if it neither answers nor
 # says that it is still working, and the client may send the request again. A slow network could always miss these
-# limits, so they double each time that two attempts of a call have timed out.
+# limits, so they double each time that two attempts of a call have timed out. But not forever: after a long outage,
+# a server that is still silent would keep the client from those that are back.
 CONNECT_TIMEOUT = 1.0
 ATTEMPT_TIMEOUT = 1.0
+LONGEST_ATTEMPT_TIMEOUT = 16.0
 # How much longer the client waits than the server, so that the server can still report its timeout.
 GRACE = 0.25
 FIRST_BACKOFF = 0.02
@@ -108,7 +110,8 @@ class LeaderRequests:
         problem = ""
         failures = timeouts = 0
         while True:
-            left, stretch = deadline.remaining(), 2.0 ** min(timeouts // 2, 10)
+            left = deadline.remaining()
+            stretch = min(2.0 ** min(timeouts // 2, 10), LONGEST_ATTEMPT_TIMEOUT / ATTEMPT_TIMEOUT)
             try:
                 return self._attempt(kind, make, hint, deadline, repeating, stretch)
             except _NoAnswer as answer:
@@ -162,7 +165,8 @@ class LeaderRequests:
             raise _NoAnswer(Outcome.NOT_LEADER, str(error), final=isinstance(error, OtherCluster)) from error
         patience = max(0.01, min(deadline.remaining(), LONGEST_REQUEST_TIMEOUT))
         silence = patience if repeating is Repeating.WRONG else min(patience, stretch * ATTEMPT_TIMEOUT)
-        connection.patience = Patience(patience + GRACE, partial(self._is_working, address))
+        # Not a method: with that cycle of references, a client that is dropped would keep its connections open.
+        connection.patience = Patience(patience + GRACE, partial(_is_working, self._connect, self._runtime, address))
         try:
             answer = connection.exchange(make(patience), silence + GRACE)
         except ConnectionLost as error:
@@ -172,16 +176,6 @@ class LeaderRequests:
             self._connections.answered(address, connection)
             return answer
         raise self._refused(answer, address, connection)
-
-    def _is_working(self, address: Address, timeout: float) -> bool:
-        """Ask whether a server is still working on a request. Otherwise a slow query would look like a dead server."""
-        deadline = Deadline(timeout, self._runtime)
-        try:
-            with closing(self._connect(address, timeout)) as connection:
-                answer = connection.exchange(ProgressRequest(), max(0.01, deadline.remaining()))
-        except (CannotConnect, ConnectionLost):
-            return False
-        return isinstance(answer, Progress) and answer.working
 
     def _refused(self, answer: Message, address: Address, connection: Connection) -> _NoAnswer:
         """Return the meaning of an answer of another kind. Note whether that server leads (§8)."""
@@ -212,6 +206,17 @@ class LeaderRequests:
         except ValueError:
             pass  # ignore an invalid hint
         return self._cluster.get(refusal.leader_id or "", told)
+
+
+def _is_working(connect: Connect, runtime: Runtime, address: Address, timeout: float) -> bool:
+    """Ask whether a server is still working on a request. Otherwise a slow query would look like a dead server."""
+    deadline = Deadline(timeout, runtime)
+    try:
+        with closing(connect(address, timeout)) as connection:
+            answer = connection.exchange(ProgressRequest(), max(0.01, deadline.remaining()))
+    except (CannotConnect, ConnectionLost):
+        return False
+    return isinstance(answer, Progress) and answer.working
 
 
 def _says_more(answer: _NoAnswer, problem: str, deadline: Deadline) -> bool:
