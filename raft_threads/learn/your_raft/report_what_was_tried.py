@@ -79,7 +79,7 @@ class Tried:
             "committed entries": "committed",
             "a second leader (stop the first one)": "changes",
             "a restart": "restarts",
-            "a follower with entries that the leader doesn't have (disconnect a leader, and send it commands)": "repairs",
+            "a follower with entries that the leader doesn't have (disconnect a leader, and write to it)": "repairs",
         }
         has = "It has" if is_one else "They have"
         yield from points(f"{has} not tried:", [text for text, name in untried.items() if not counts[name]])
