@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 import re
-from dataclasses import replace
 from typing import Any, Optional
 
 from raft_threads.cli.cluster_options import add_cluster_arguments
@@ -112,8 +111,6 @@ def complete_serve_arguments(parser: argparse.ArgumentParser, arguments: argpars
         except ValueError as error:
             parser.error(f"--listen: {error}")
     arguments.options = Options(arguments.snapshot_threshold, arguments.pre_vote, arguments.check_quorum)
-    if (arguments.snapshot_threshold or 0) > (SERVER_OPTIONS.snapshot_threshold or 0):  # the operator wants a long log
-        arguments.options = replace(arguments.options, snapshot_entries=None)
     shortest, longest = arguments.election_timeout
     interval = shortest / _HEARTBEATS if arguments.heartbeat_interval is None else arguments.heartbeat_interval
     try:

@@ -9,6 +9,8 @@ from dataclasses import dataclass
 from typing import Optional
 
 MEBIBYTE = 1024 * 1024
+# By default, a log is compacted at this many bytes, or at this many entries.
+MOST_LOG_BYTES, MOST_LOG_ENTRIES = 64 * MEBIBYTE, 50_000
 
 
 @dataclass(frozen=True)
@@ -20,23 +22,29 @@ class Options:
     election timeout (Diss. §6.2). Raises ValueError for a threshold below 1.
 
     The next two limit the size of one AppendEntries (§5.3) and of one InstallSnapshot (§7). `snapshot_entries`: also
-    compact the log at this many entries, unless `snapshot_threshold` is None.
+    compact the log at this many entries; None: see `entry_limit`.
 
     To change one option of a RaftServer and keep its other defaults, use `dataclasses.replace(SERVER_OPTIONS, ...)`.
     """
 
-    snapshot_threshold: Optional[int] = 64 * MEBIBYTE
+    snapshot_threshold: Optional[int] = MOST_LOG_BYTES
     pre_vote: bool = False
     check_quorum: bool = False
     max_entries_per_message: int = 4096
     max_chunk_bytes: int = MEBIBYTE // 4
-    snapshot_entries: Optional[int] = 50_000
+    snapshot_entries: Optional[int] = None
 
     def __post_init__(self) -> None:
         if self.snapshot_threshold is not None and self.snapshot_threshold < 1:
             raise ValueError(f"the snapshot threshold must be at least 1 byte, not {self.snapshot_threshold}")
         if self.snapshot_entries is not None and self.snapshot_entries < 1:
             raise ValueError(f"a snapshot must replace at least 1 entry, not {self.snapshot_entries}")
+
+    @property
+    def entry_limit(self) -> Optional[int]:
+        """At how many entries to compact the log. By default there is no limit if the threshold asks for a long log."""
+        wants_long_log = self.snapshot_threshold is None or self.snapshot_threshold > MOST_LOG_BYTES
+        return self.snapshot_entries or (None if wants_long_log else MOST_LOG_ENTRIES)
 
 
 # What `serve` and RaftServer use unless they are told otherwise. A server ignores candidates while it hears from a
