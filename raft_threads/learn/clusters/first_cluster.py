@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import inspect
+import os
 import sys
 import time
 from collections.abc import Mapping
-from pathlib import Path
 from queue import SimpleQueue
 from subprocess import PIPE, Popen
 from tempfile import TemporaryDirectory
@@ -20,13 +21,15 @@ def main(server_class: Any, ports: Mapping[str, int]) -> None:
     arguments = sys.argv[1:]
     try:
         if not arguments:
-            program = str(Path(__file__).parents[2] / "first_server.py")
+            program = os.path.abspath(inspect.getfile(server_class))
             with TemporaryDirectory() as folder, FirstCluster(folder, sys.executable, program) as cluster:
                 demo(cluster, list(ports), 1000)
         elif len(arguments) == 1 and arguments[0] in ports:
             serve(server_class, arguments[0], ports)
         else:
-            sys.exit(f"usage: first_server.py [{' | '.join(ports)}]; without a name, it starts all of them")
+            sys.exit(
+                f"usage: {os.path.basename(sys.argv[0])} [{' | '.join(ports)}]; without a name, it starts all of them"
+            )
     except KeyboardInterrupt:
         sys.exit("Stopped.")
 

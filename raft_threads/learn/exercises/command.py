@@ -22,6 +22,7 @@ from raft_threads.learn.exercises.exercise import (
 from raft_threads.learn.exercises.rule_or_module.run_tests import check
 from raft_threads.learn.exercises.rule_or_module.scratch_copy import exercise_in, make_scratch, refuse_unless_project
 from raft_threads.learn.exercises.section_5 import command as section_5
+from raft_threads.learn.exercises.threads import command as threads
 from raft_threads.server.system.platforms import COMPARE, to_type
 from raft_threads.server.system.streams import complaint_about
 
@@ -33,11 +34,12 @@ def main(argv: Sequence[str]) -> int:
     """Run the command. Return 0, 1 if not all tests are green, 2 after an error, 130 after an interrupt."""
     parser = argparse.ArgumentParser(
         prog=prog("exercise"),
-        usage="%(prog)s --list | raft DIR | NAME DIR | check [DIR [NAME]] | run DIR ... | solution NAME",
+        usage="%(prog)s --list | raft DIR | threads DIR | NAME DIR | check [DIR [NAME]] | run DIR ... | solution NAME",
         description="Write a rule yourself, or all of §5. `raft DIR` makes DIR/raft.py, where you write §5 in an "
-        "evening, and `run DIR lab` shows the servers that you wrote. `NAME DIR` copies the project to DIR, without "
-        "the function of that rule. `check DIR` tests what you wrote there, and `solution NAME` shows our function.",
-        epilog=f"Every exercise but `raft` {NEEDS_CHECKOUT}. "
+        "evening, and `run DIR lab` shows the servers that you wrote. `threads DIR` makes DIR/server.py, where you "
+        "write a server's threads. `NAME DIR` copies the project to DIR, without the function of that rule. "
+        "`check DIR` tests what you wrote there, and `solution NAME` shows our function.",
+        epilog=f"Every exercise but `raft` and `threads` {NEEDS_CHECKOUT}. "
         "Exit codes: 0 done, or all tests green; 1 not all green yet; 2 an error.",
     )
     parser.add_argument("--list", action="store_true", help="list the exercises")
@@ -48,12 +50,15 @@ def main(argv: Sequence[str]) -> int:
     arguments = parser.parse_args(argv[:2] if command else argv)
     if arguments.list:
         print(f"{section_5.RAFT:20}{section_5.SAYS}")
+        print(f"{threads.THREADS:20}{threads.SAYS}")
         print("\n".join(f"{name:20}{exercise.says}" for name, exercise in all_exercises().items()))
         return DONE
     if arguments.what is None or (arguments.what != CHECK and arguments.where is None):
         parser.error("name an exercise and a directory, like: exercise F2.Leaders.4 /tmp/commit; --list lists them")
     try:
         exit_code = section_5.main(arguments.what, arguments.where, arguments.expected, command)
+        if exit_code is None:
+            exit_code = threads.main(arguments.what, arguments.where, arguments.expected)
         if exit_code is not None:
             return exit_code
         refuse_unless_project()

@@ -17,10 +17,11 @@ from raft_threads.learn.diagrams.log_drawing import LEGEND
 from raft_threads.learn.diagrams.run import Run
 from raft_threads.learn.diagrams.text import LEGEND as TEXT_LEGEND
 from raft_threads.learn.diagrams.text import draw_text
-from raft_threads.learn.rules import Rule, resolve
+from raft_threads.learn.rules import Rule, resolve, thread_commands
+from raft_threads.learn.rules.book.threads import APART, ThreadRule
 from raft_threads.learn.rules.find_code_and_tests import path_of, text_of
 from raft_threads.learn.rules.rule import Schedule
-from raft_threads.learn.rules.rule_command import build_parser, chosen_rules, statement
+from raft_threads.learn.rules.rule_command import build_parser, chosen_rules_of_both_kinds, statement
 from raft_threads.server.events.entry_text import shortened
 from raft_threads.server.system.streams import aligned
 
@@ -40,10 +41,14 @@ def main(argv: list[str]) -> int:
     parser.add_argument("--diagram", type=Path, metavar="FILE", help="also draw the run, as an SVG")
     parser.add_argument("--whole", action="store_true", help="show the whole run, not just its decisive part")
     arguments = parser.parse_args(argv)
-    rules = chosen_rules(parser, arguments)
-    if len(rules) > 1:
-        print("\n".join(list_of_breaks(rules)))
+    rules, of_threads = chosen_rules_of_both_kinds(parser, arguments)
+    if len(rules) + len(of_threads) > 1:
+        print("\n".join(list_of_breaks(rules, of_threads)))
         return 0
+    if of_threads:
+        if arguments.diagram is not None:
+            refuse_unwritable(parser, "--diagram", arguments.diagram)
+        return thread_commands.show_break(of_threads[0], arguments.diagram)
     (rule,) = rules
     if rule.schedule is None:
         print("\n".join([*announcement(rule), "", *wrapped(f"A run without it violates no property. {rule.unseen}")]))
@@ -55,9 +60,10 @@ def main(argv: list[str]) -> int:
     return perform(rule, rule.schedule, arguments.diagram, arguments.whole)
 
 
-def list_of_breaks(rules: Sequence[Rule]) -> list[str]:
+def list_of_breaks(rules: Sequence[Rule], of_threads: Sequence[ThreadRule] = ()) -> list[str]:
     """Return a line for each rule: what is lost without it, and what servers do then."""
-    return aligned((rule.id, rule.loses or "-", rule.does) for rule in rules)
+    rows = [(rule.id, rule.loses or "-", rule.does) for rule in rules]
+    return aligned([*rows, *((rule.id, rule.loses, f"{APART} {rule.does}") for rule in of_threads)])
 
 
 def announcement(rule: Rule) -> list[str]:

@@ -6,6 +6,8 @@ import os
 import sys
 
 from raft_threads.cli.hints import NEEDS_CHECKOUT, prog
+from raft_threads.learn.rules import thread_commands
+from raft_threads.learn.rules.book.threads import ThreadRule
 from raft_threads.learn.rules.find_code_and_tests import ROOT, marked_tests
 from raft_threads.learn.rules.find_pytest import PytestMissing, python_with_pytest
 from raft_threads.learn.rules.rule_command import one_rule
@@ -19,6 +21,8 @@ def main(argv: list[str]) -> int:
     rule = one_rule("step", f"{purpose} This {NEEDS_CHECKOUT}.", argv)
     if rule is None:
         return 0
+    if isinstance(rule, ThreadRule):
+        return thread_commands.step(rule)
     if rule.id not in marked_tests():
         print(f"{prog('step')} {NEEDS_CHECKOUT}", file=sys.stderr)
         return 1

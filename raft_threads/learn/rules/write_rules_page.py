@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from itertools import groupby
 
 from raft_threads.learn.rules import HEADINGS, RULES, Rule, resolve
+from raft_threads.learn.rules.book import threads
 from raft_threads.learn.rules.find_code_and_tests import path_of
 
 INTRODUCTION = """\
@@ -42,7 +43,7 @@ This page is generated from [raft_threads/learn/rules](../raft_threads/learn/rul
 def page() -> str:
     """Return the page."""
     introduction = INTRODUCTION.format(rules=len(RULES))
-    return "\n".join([introduction.rstrip(), *sections(), MADE_BY])
+    return "\n".join([introduction.rstrip(), *sections(), *of_threads(), MADE_BY])
 
 
 def sections() -> Iterator[str]:
@@ -52,6 +53,15 @@ def sections() -> Iterator[str]:
         yield "| | the rule | code | violated without it |"
         yield "|---|---|---|---|"
         yield from map(row, rules)
+
+
+def of_threads() -> Iterator[str]:
+    """Return the rules of threads, each with its picture."""
+    yield f"\n## {threads.HEADING}\n"
+    yield f"[Threads and locks]({threads.CHAPTER}) explains them. `rule`, `break` and `step` work for them too."
+    for rule in threads.THREAD_RULES.values():
+        yield f"\n**{rule.id}. {rule.says}** {rule.why}\nWithout it: {rule.does}\n"
+        yield f"![The threads of a server without {rule.id}](pictures/{rule.id}.svg)"
 
 
 def row(rule: Rule) -> str:

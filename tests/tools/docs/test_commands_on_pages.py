@@ -17,6 +17,7 @@ from pages import PAGES, ROOT, Page, chosen_tests
 
 from raft_threads import __main__ as raft_threads
 from raft_threads.learn.rules import RULES
+from raft_threads.learn.rules.book.threads import THREAD_RULES
 
 each_page = pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
 
@@ -99,7 +100,8 @@ def demo_understands(arguments: list[str]) -> bool:
         try:
             raft_threads.main_of_demo(arguments)
         except Understood:
-            return arguments[:1] not in (["rule"], ["step"], ["break"]) or set(arguments[1:]) <= {*RULES, "--list"}
+            known = {*RULES, *THREAD_RULES, "--list"}
+            return arguments[:1] not in (["rule"], ["step"], ["break"]) or set(arguments[1:2]) <= known
     return False
 
 

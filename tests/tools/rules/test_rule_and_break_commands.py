@@ -16,6 +16,7 @@ from raft_mistakes import file_with
 
 from raft_threads.cli.output_files import refuse_unwritable
 from raft_threads.learn.rules import RULES, Rule, resolve
+from raft_threads.learn.rules.book.threads import THREAD_RULES
 from raft_threads.learn.rules.break_command import announcement
 from raft_threads.learn.rules.find_code_and_tests import marked_tests, place_of
 from raft_threads.learn.rules.rule_command import sheet
@@ -99,7 +100,7 @@ def test_without_an_id_all_rules_are_listed_and_a_wrong_one_is_answered_with_tho
 ) -> None:
     for arguments in ("", " --list"):
         out = output_of(say(f"run_demo.py {command}{arguments}"))
-        assert [line.split()[0] for line in out.splitlines()] == list(RULES)
+        assert [line.split()[0] for line in out.splitlines()] == [*RULES, *THREAD_RULES]
         assert ("  Leader Completeness " in out) == (command == "break")
     for typed, end in {
         "paxos": "there is no rule paxos; `run_demo.py rule` lists all of them",

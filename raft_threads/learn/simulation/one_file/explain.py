@@ -17,6 +17,8 @@ WAITS = (kind.WAIT, kind.BLOCK, kind.SLEEP, kind.CALL)
 # The fields whose change explains the most come first.
 FIELDS = ("role", "current_term", "voted_for", "log", "commit_index")
 TALLEST = 17
+# The end of the words of a read, which we only show if the log matters.
+LOG_ENDS = ", whose log ends with entry "
 
 
 class Mistake(NamedTuple):
@@ -40,8 +42,10 @@ class Mistake(NamedTuple):
             lane, line = threads.index(step.thread), str(number) if number and step.kind != kind.RELEASE else ""
             code = shortened(sources[file][number - 1]) if line and step.kind != kind.TAKE else ""
             row = Row(lane, line, code, step.words, bool(step.locks), step.kind in WAITS)
-            if code and rows and rows[-1][:3] == row[:3]:
-                row = row._replace(note=", ".join(dict.fromkeys([*rows.pop().note.split(", "), row.note])))
+            if code and rows and rows[-1][:3] == row[:3] and step.kind != kind.CALL:
+                earlier = rows.pop().note
+                note = row.note.removeprefix("sets ") if earlier.startswith("sets ") else row.note
+                row = row._replace(note=earlier if note in earlier else f"{earlier}, {note}")
             rows.append(row)
         picture = Picture([thread.name for thread in threads], rows)
         while len(picture.text()) > TALLEST:
@@ -74,7 +78,7 @@ def section(steps: Sequence[Step], position: int) -> list[int]:
     starts = [at for at in own if at <= position and steps[at].kind == kind.TAKE] if steps[position].locks else []
     first = starts[-1] if starts else max((at + 1 for at in own if at < position and is_end(steps[at])), default=0)
     last = next((at for at in own if at >= position and is_end(steps[at])), own[-1])
-    return [at for at in own if first <= at <= last]
+    return [at for at in own if first <= at <= last and (steps[position].locks or not steps[at].locks)]
 
 
 def is_end(step: Step) -> bool:
@@ -130,9 +134,10 @@ def collision(thread: ServerThread, mistake: Mistake, since: Optional[int] = Non
     first, last = steps[read].lines[-1][1], steps[acts[0]].lines[-1:]
     place = f"between lines {first} and {last[0][1]}" if last else f"after line {first}"
     why = f"Its server's {field} changed {place.replace(f'between lines {first} and {first}', f'during line {first}')}."
-    why = why if field else "Its thread was woken by something else."
+    why = why if field else "Its thread woke up for another change, and did not check again."
     # Where the other thread goes on to wait does not matter.
     kept = [steps[at]._replace(lines=()) if at in theirs and is_end(steps[at]) else steps[at] for at in sorted(shown)]
+    kept = [step._replace(words=step.words.partition(LOG_ENDS)[0]) if field != "log" else step for step in kept]
     kept = [outermost(step, steps[read]) if step.kind == kind.CALL else step for step in kept]
     return Mistake(f"{mistake.sentence} {why.replace('Its server', thread.process.name)}", kept, [rule])
 
@@ -165,8 +170,8 @@ def holding(thread: ServerThread) -> list[Step]:
     return [*firsts, *(outermost(step, takes[-1]) if takes and is_calling else step for step in last)]
 
 
-def hang(processes: Iterable[Process], partitioned: set[str], sentence: str) -> Mistake:
-    """Return who holds which lock and who waits for whom."""
+def hang(processes: Iterable[Process], away: set[str], sentence: str) -> Mistake:
+    """Return who holds which lock and who waits for whom. Servers that are `away` are down or partitioned off."""
     threads = [thread for process in processes for thread in process.threads]
     waits = {thread: steps for thread in threads if (steps := holding(thread)) and steps[-1].kind in WAITS}
 
@@ -183,13 +188,13 @@ def hang(processes: Iterable[Process], partitioned: set[str], sentence: str) -> 
             found += [other for other in list(following)[-1:] if other not in found]
         return found
 
-    chains = [chain(each) for each in waits if each.task.blocked_on and each.process.name not in partitioned]
+    chains = [chain(each) for each in waits if each.task.blocked_on and each.process.name not in away]
     chains = [each for each in chains if len(each) > 1]
     if chains:
         shown = max(chains, key=lambda each: (len(each) == 4, len(each)))[:6]
         steps = [
             step
-            for thread in sorted(shown, key=lambda each: (each.process.name, not each.locks))
+            for thread in sorted(shown, key=lambda each: (not each.locks, each.process.name))
             for step in waits[thread]
         ]
         if any(each.locks and waits[each][-1].kind in (kind.CALL, kind.SLEEP) for each in shown):
@@ -199,8 +204,8 @@ def hang(processes: Iterable[Process], partitioned: set[str], sentence: str) -> 
         return Mistake(f"{sentence} A thread keeps its lock while it waits, and the others need that lock.", steps)
     for thread in waits:
         peers = {step.field for step in thread.process.steps if step.thread is thread and step.kind == kind.CALL}
-        is_only = not any(each.calling in peers - partitioned for each in thread.process.threads)
-        if thread.calling in partitioned and is_only and len(peers) > 1:
+        is_only = not any(each.calling in peers - away for each in thread.process.threads)
+        if thread.calling in away and is_only and len(peers) > 1:
             why = f"{thread.name} calls no other peer while it waits for {thread.calling}."
             return Mistake(f"{sentence} {why}", waits[thread], ["T7"])
     asleep = [each for each, steps in waits.items() if not each.task.wakes_by_itself and steps[-1].kind == kind.WAIT]
@@ -247,9 +252,10 @@ def needless_election(follower: Process, leader: Process, away: str, calls: Sequ
     ours = [
         (when, call) for when, call in calls if not call or (call.thread.process, call.field) == (leader, follower.name)
     ]
-    if len(ours) < 2:
-        return Mistake(sentence, election, ["T7", "F2.Leaders.1", "F2.Followers.2"])
-    (began, call), (ended, _) = max(zip(ours, ours[1:]), key=lambda pair: pair[1][0] - pair[0][0])
+    if len(ours) < 2:  # we can't tell how long the leader was silent
+        return Mistake(sentence, election, ["F2.Followers.2", "T7"])
+    recent = [pair for pair in zip(ours, ours[1:]) if pair[1][0] >= calls[-1][0] - 20 * MILLISECOND]
+    (began, call), (ended, _) = max(recent, key=lambda pair: pair[1][0] - pair[0][0])
     if ended - began < 100 * MILLISECOND:
         return Mistake(f"{sentence} A heartbeat did not restart its timer.", election, ["F2.Followers.2"])
     sentence += f" {leader.name} sent it nothing for {(ended - began) // MILLISECOND} ms"

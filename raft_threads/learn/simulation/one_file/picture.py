@@ -42,18 +42,22 @@ class Picture(NamedTuple):
                 continue
             if row.code:
                 yield row._replace(note="")
-            for number, part in enumerate(textwrap.wrap(row.note, LANE - 7)):
-                yield row._replace(line="" if row.code or number else row.line, code="", note=part)
+            for number, part in enumerate(textwrap.wrap(row.note.replace(" = ", "_=_"), LANE - 7)):
+                yield row._replace(
+                    line="" if row.code or number else row.line, code="", note=part.replace("_=_", " = ")
+                )
 
     def text(self) -> list[str]:
         """Return two threads side by side. With more threads, the first one's server has the left column."""
-        cells = [(row.lane, f"{row.line:3} {row.code}{'   ' * bool(row.code)}{row.note}") for row in self.wrapped()]
+        cells = [
+            (row.lane, f"{row.line:3} {row.code}{'   ' * bool(row.code)}{row.note}".rstrip()) for row in self.wrapped()
+        ]
         columns = [[name, *(cell * (at == lane) for at, cell in cells)] for lane, name in enumerate(self.lanes)]
         if len(columns) > 2:
             here = self.lanes[0].partition("/")[0] + "/"
             stacks = ([each for each in columns if each[0].startswith(here) == is_here] for is_here in (True, False))
             columns = [[cell for each in stack for cell in (*filter(None, each), "")][:-1] for stack in stacks]
-        width = 2 + max((len(cell.rstrip()) for column in columns[:1] for cell in column), default=0)
+        width = 2 + max((len(cell) for column in columns[:1] for cell in column), default=0)
         return ["".join(cell.ljust(width) for cell in line).rstrip() for line in zip_longest(*columns, fillvalue="")]
 
     def svg(self, caption: str) -> str:

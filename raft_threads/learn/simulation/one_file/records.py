@@ -57,6 +57,8 @@ class ServerThread:
     # What `threading.current_thread()` returns.
     handle: Any = None
     locks: list[Any] = field(default_factory=list)
+    # Where it last asked for a lock, or began to wait on a condition.
+    lines: tuple[Line, ...] = ()
     # The fields of the state whose next reads need no step, because it has read them since it took the lock.
     has_read: set[str] = field(default_factory=set)
     # Whether it has a new request or command, and has not used a lock or the state for that yet.

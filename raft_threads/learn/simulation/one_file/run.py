@@ -59,11 +59,11 @@ class Run(World):
                 stack.enter_context(unlogged())
             try:
                 self.begin()
-                faults = self.luck.sample([self.lose_follower, self.lose_leader, self.crash, self.pause_network], 2)
-                for of_leader, fault in zip((True, False), faults):
-                    for part in (partial(self.hold_back, of_leader), fault):
-                        part()
-                        self.recover()
+                faults = [self.lose_follower, self.crash, self.lose_leader, self.crash, self.pause_network]
+                holds = [partial(self.hold_back, of_leader) for of_leader in (True, False)]
+                for part in (holds[0], faults[self.seed % len(faults)], holds[1]):
+                    part()
+                    self.recover()
                 self.end()
             except Found as found:
                 return found.args[0]  # type: ignore[no-any-return]
@@ -180,8 +180,9 @@ class Run(World):
 
     def hang(self, sentence: str) -> Mistake:
         """Explain why the cluster is stuck."""
-        mistake = explain.hang(self.running.values(), self.partitioned, sentence)
-        for step in self.ended if "T3" not in mistake.rules else ():
+        away = self.partitioned | (set(self.servers) - self.running.keys())
+        mistake = explain.hang(self.running.values(), away, sentence)
+        for step in self.ended if not {"T3", "T7"} & set(mistake.rules) else ():
             return Mistake(f"{sentence} A network error has ended {step.thread.name}: catch it, and try again.", [step])
         return mistake
 
@@ -195,9 +196,9 @@ class Run(World):
         """End all faults. Fail unless all servers then commit a new command."""
         self.be_calm(True)
         self.partition()
-        self.must_commit("although all servers are connected")
         latest = self.states.latest
-        goal = max(now.commit_index or 0 for now in latest.values())
+        goal = 1 + max(now.commit_index or 0 for now in latest.values())
+        self.must_commit("although all servers are connected")
         self.must(
             lambda: all(
                 (now.commit_index or 0) >= goal and now.term == self.term(self.leader()) for now in latest.values()
@@ -291,7 +292,6 @@ class Run(World):
 
     def lose_follower(self) -> None:
         """Partition a follower off. The leader must keep the other followers from starting an election (T7)."""
-        self.calls.clear()
         self.run_for(0.1)
         leader = self.leader()
         victim, term = self.luck.choice([name for name in self.servers if name != leader]), self.term(leader)

@@ -70,7 +70,8 @@ class Lock(primitives.Lock):
                 self.depth += 1
                 return True
             world.end_step(unless_guarded=True)
-            world.maybe_hold_back()
+            world.me.lines = world.lines()
+            world.maybe_hold_back(world.me.lines)
         return super().acquire(blocking, timeout)
 
     __enter__ = acquire
@@ -92,14 +93,15 @@ class Lock(primitives.Lock):
         is_waking = me.waits_on is self
         if is_waking:
             me.waits_on = me.waits_for = me.true_since_ns = None
-            world.maybe_hold_back(is_waking=True)
+            world.maybe_hold_back(me.lines, is_waking=True)
         if self.owner is not None and self.is_theirs:
-            world.note(kind.BLOCK, f"waits for {self.owner.name}'s lock")
+            whose = self.owner.name if me.locks else me.process.name
+            world.note(kind.BLOCK, f"waits for {whose}'s lock", lines=me.lines)
         is_taken = super().take(deadline_ns)
         if is_taken and self.is_theirs:
             me.locks.append(self)
             does = "wakes up, and takes" if is_waking else "takes"
-            world.note(kind.TAKE, f"{does} the lock" if len(me.locks) == 1 else f"{does} a second lock")
+            world.note(kind.TAKE, f"{does} the lock" if len(me.locks) == 1 else f"{does} a second lock", lines=me.lines)
         return is_taken
 
     def drop(self) -> None:
@@ -110,9 +112,9 @@ class Lock(primitives.Lock):
             world.threads[self.owner or me.task].locks.remove(self)
             me.has_read.clear()
         if me.waits_on is self:
-            world.note(kind.WAIT, "waits, and releases the lock" if self.is_theirs else "waits")
+            me.lines = world.note(kind.WAIT, "waits, and releases the lock" if self.is_theirs else "waits").lines
         elif self.is_theirs:
-            world.note(kind.RELEASE, "releases the lock")
+            world.note(kind.RELEASE, "releases the lock", lines=())
         super().drop()
         world.end_step(unless_guarded=guards is None or self not in guards)
 
@@ -156,6 +158,10 @@ class Condition(primitives.Condition):
         self.lock = lock or RLock(is_made_by_the_server())
         super().__init__(self.lock.threading, self.lock, "a notification")
         self.acquire, self.release = self.lock.acquire, self.lock.release
+
+    def __repr__(self) -> str:
+        waiting = ", ".join(task.name for task in self._waiters) or "no thread"
+        return f"<Condition with {repr(self.lock)[1:-1]}; waiting: {waiting}>"
 
     def wait(self, timeout: Optional[float] = None) -> bool:
         """Release the lock until a notification arrives, or `timeout` seconds pass."""
@@ -220,7 +226,8 @@ class Thread:
     def run(self) -> None:
         """Call the target."""
         if self._target is not None:
-            self._target(*self._args, **self._kwargs)
+            arguments, self._args = self._args, ()  # so that a socket among them closes when the thread ends
+            self._target(*arguments, **self._kwargs)
 
     def start(self) -> None:
         """Start the thread. If it has no name, name it for what it does, like `replicate_to(n2)`."""

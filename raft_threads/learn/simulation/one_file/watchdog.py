@@ -26,12 +26,14 @@ def watchdog(world: World) -> Iterator[None]:
         seen, looks = None, 0
         while not ending.wait(INTERVAL):
             task = scheduler.current
-            ident = task.thread and task.thread.ident or 0
-            frame, now = sys._current_frames().get(ident), (task, task.parkings)
-            is_fine = now != seen or task is scheduler.main or is_at_a_prompt(frame)
-            seen, looks = now, 0 if is_fine else looks + 1
-            if looks == LOOKS:
-                scheduler.failure = scheduler.failure or world.refusal(STUCK, world.lines(frame))
+            now, ident = (task, task.parkings), task.thread and task.thread.ident or 0
+            seen, looks = now, looks + 1 if now == seen and task is not scheduler.main else 0
+            # Not any earlier: a frame that we hold keeps its sockets open, and that would change the run.
+            if looks > LOOKS - 3 and is_at_a_prompt(sys._current_frames().get(ident)):
+                looks = 0
+            elif looks == LOOKS:
+                lines = world.lines(sys._current_frames().get(ident))
+                scheduler.failure = scheduler.failure or world.refusal(STUCK, lines)
                 ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(ident), ctypes.py_object(Killed))
             elif looks > LOOKS + 2:  # it swallows the exception, or waits inside of C code
                 scheduler.abandon(task)

@@ -162,17 +162,17 @@ class World:
                 self.suspicions[lock] = me.process, Mistake(text, explain.holding(me), ["T3"])
         return step
 
-    def maybe_hold_back(self, is_waking: bool = False) -> None:
+    def maybe_hold_back(self, lines: tuple[Line, ...], is_waking: bool = False) -> None:
         """Stop the running thread if it is at the trap, and partition its server off, so that its term will change.
 
         A random delay rarely lasts just that long at just that line. A new request or command has nothing to lose.
         """
         me = self.me
-        was_fresh, me.is_fresh = me.is_fresh, False
+        was_fresh, me.is_fresh, me.saw_the_end = me.is_fresh, False, False
         role = me.process.state and vars(me.process.state)["role"]
         if was_fresh or not role or (is_waking and role is not Role.LEADER):
             return
-        place = self.lines(), role.value
+        place = lines, role.value
         self.places.add(place)
         # For a moment, its other threads are held wherever they are. That tries several lines at once.
         is_victim = bool(self.held_back) and self.held_back[0][0].process is me.process
@@ -197,7 +197,8 @@ class World:
         if field == "voted_for":
             self.note(kind.READ, f"sees voted_for = {fields[field]}", field)
         else:
-            self.note(kind.READ, f"sees a {fields['role'].value} in term {fields['current_term']}", field)
+            sees = f"sees a {fields['role'].value} in term {fields['current_term']}"
+            self.note(kind.READ, f"{sees}{explain.LOG_ENDS}{fields['log'].last_index}", field)
 
     def write(self, field: str, words: str) -> None:
         """Note that the running thread is about to change `field`."""
@@ -221,7 +222,7 @@ class World:
         self.count()
         self.scheduler.point(0)
         if not me.locks and me not in me.process.writers:
-            self.maybe_hold_back()
+            self.maybe_hold_back(self.lines())
 
     def end_step(self, unless_guarded: bool = False) -> None:
         """Check the state, if the running thread has changed it."""
@@ -277,7 +278,7 @@ def watched(field: str) -> Any:
 
     def set_(state: Any, value: Any) -> None:
         if vars(state).get(field) != value and is_watched(state):
-            World.current.write(field, f"{field} = {getattr(value, 'value', value)}")
+            World.current.write(field, f"sets {field} = {getattr(value, 'value', value)}")
             if value is Role.LEADER:
                 World.current.states.note_votes(state)
         vars(state)[field] = value

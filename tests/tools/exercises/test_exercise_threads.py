@@ -1,0 +1,53 @@
+"""`exercise threads`: the learner writes five methods, the simulator checks them, and the same file runs for real."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+import sys
+
+import pytest
+
+from raft_threads.learn.clusters.free_ports import free_ports
+from raft_threads.learn.exercises.threads import command
+
+
+@pytest.fixture
+def server(tmp_path, say):
+    assert say("run_demo.py", "exercise", "threads", tmp_path).code == 0
+    return tmp_path / "server.py"
+
+
+def solve(server, say, *edit):
+    """Our methods come after the empty ones, and so replace them."""
+    solution = say("run_demo.py exercise solution threads").out
+    text = server.read_text(encoding="utf-8").replace("    def save(", f"{solution}\n    def save(")
+    server.write_text(text.replace(*edit or ("", "")), encoding="utf-8")
+
+
+def test_a_new_file_has_five_empty_methods_and_is_never_overwritten(server, say):
+    code, out, _ = say("run_demo.py", "exercise", "check", server.parent)
+    assert code == 1 and re.findall(r"^   (\w+), ", out, re.MULTILINE) == list(command.DOCSTRINGS)
+    assert "wait_for" not in server.read_text(encoding="utf-8")
+    assert say("run_demo.py", "exercise", "threads", server.parent).code == 2
+
+
+def test_our_solution_is_green(server, say, monkeypatch):
+    monkeypatch.setattr(command, "SEEDS", range(1))
+    solve(server, say)
+    code, out, _ = say("run_demo.py", "exercise", "check", server.parent)
+    assert code == 0 and "All green" in out
+
+
+def test_a_mistake_is_shown_with_its_rule(server, say):
+    solve(server, say, "while self.state.commit_index", "if self.state.commit_index")
+    code, out, _ = say("run_demo.py", "exercise", "check", server.parent)
+    assert code == 1 and "T5, wait in a loop" in out and "simulate --server" in out
+
+
+@pytest.mark.soak
+def test_the_learners_file_runs_as_three_real_processes(server, say):
+    ports = dict(zip(("n1", "n2", "n3"), free_ports(3)))
+    solve(server, say, '{"n1": 3501, "n2": 3502, "n3": 3503}', str(ports))
+    ended = subprocess.run([sys.executable, server], capture_output=True, text=True, cwd=server.parent)
+    assert f"n1 listens on port {ports['n1']}" in ended.stdout and "The three logs are equal" in ended.stdout

@@ -1,0 +1,122 @@
+"""`simulate --server`: a one-file server runs unchanged, its mistakes are found, and a correct one raises no alarm."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from one_file_servers import CORRECT, FIRST, QUEUES, SUBCLASSES, TIMERS, WRONG, program
+
+from raft_threads.learn.simulation.one_file import watchdog, world
+from raft_threads.learn.simulation.one_file.command import report_on
+from raft_threads.learn.simulation.one_file.imports import FIRST_SERVER
+from raft_threads.learn.simulation.one_file.run import Run
+
+ROOT = Path(__file__).parents[3]
+# These are found within a few virtual seconds. The rule book's own mistakes are in test_rules_of_threads.py.
+QUICK = ("term not checked after the wait", "no notification", "a Lock taken twice", "the wrong condition notified")
+ELECTS = "election.begin_election(self.state)"
+
+
+def edited(folder, old, new):
+    path = folder / "my_server.py"
+    path.write_text(Path(FIRST_SERVER).read_text(encoding="utf-8").replace(old, new), encoding="utf-8")
+    return path
+
+
+@pytest.mark.parametrize(
+    "name", [each if each in QUICK else pytest.param(each, marks=pytest.mark.soak) for each in WRONG]
+)
+def test_a_mistake_is_found_within_32_seeds_and_fits_on_a_screen(name):
+    rule, *server = WRONG[name]
+    wrong = program(*server)
+    report = next(report for seed in range(32) if (report := report_on(wrong, seed)).caption)
+    assert "".join(report.rules).startswith(rule), report.caption
+    assert len(report.lines()) <= 23 and max(map(len, report.lines())) <= 104
+
+
+@pytest.mark.parametrize("name", [TIMERS, QUEUES, SUBCLASSES])
+def test_a_correct_server_in_another_style_survives_a_crash_and_leaves_no_file(name, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    report = report_on(program(name), 1)
+    assert (report.caption, list(tmp_path.iterdir())) == ("", []) and report.commands
+
+
+@pytest.mark.soak
+@pytest.mark.timeout(1200)
+@pytest.mark.parametrize("name", CORRECT)
+def test_a_correct_server_raises_no_alarm(name):
+    correct = program(*CORRECT[name])
+    assert [seed for seed in range(1000 if name == FIRST else 100) if report_on(correct, seed).caption] == []
+
+
+def test_a_seed_repeats_exactly_however_often_the_watchdog_looks(monkeypatch):
+    """A frame that the watchdog held kept a socket open for longer, which changed the run."""
+    wrong, fingerprints = program(*WRONG["check, unlock, act"][1:]), set()
+    monkeypatch.setattr(watchdog, "LOOKS", 10**9)
+    for interval in (1.0, 0.001):
+        monkeypatch.setattr(watchdog, "INTERVAL", interval)
+        run = Run(wrong, 0)
+        run.play()
+        fingerprints.add(run.scheduler.fingerprint)
+    assert len(fingerprints) == 1
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "complaint"),
+    [
+        (ELECTS, "import asyncio; asyncio.run(None)", "line 56: asyncio.run can't be simulated"),
+        (ELECTS, "from concurrent.futures import ThreadPoolExecutor as P; P()", "line 56: concurrent.futures.Thread"),
+        (ELECTS, "import subprocess; subprocess.run(['true'])", "line 56: subprocess.run can't be simulated"),
+        (ELECTS, "socket.socket(type=socket.SOCK_DGRAM)", "line 56: only TCP"),
+        (ELECTS, "if", "line 56: invalid syntax"),
+        (ELECTS, "while time.monotonic() < 5: pass", "line 56: this loop never waits"),
+        ("import json", "import jsno", "line 11: ModuleNotFoundError"),
+        ("PORTS = ", "ADDRESSES = ", "it must define `Server(name)`, and `PORTS`"),
+        (
+            "Thread(target=self.serve_forever, daemon=True).start()",
+            "self.serve_forever()",
+            "line 43: `Server(name)` nev",
+        ),
+    ],
+)
+def test_what_cannot_be_simulated_gets_one_line_with_its_place(old, new, complaint, tmp_path, say, monkeypatch):
+    monkeypatch.setattr(world, "MOST_AT_ONE_INSTANT", 2000)
+    code, out, errors = say("run_demo.py", "simulate", "--server", edited(tmp_path, old, new), "--seeds", "0:2")
+    assert (code, out, errors.count("\n")) == (2, "", 1) and "my_server.py" in errors and complaint in errors
+
+
+def test_a_loop_that_never_comes_back_to_the_simulator_is_ended(tmp_path, say, monkeypatch):
+    def hurry():
+        monkeypatch.setattr(watchdog, "INTERVAL", 0.005)
+
+    monkeypatch.setattr("builtins.hurry", hurry, raising=False)  # only then, since a busy machine is slow to get there
+    server = edited(tmp_path, ELECTS, "while True: hurry()")
+    code, _, errors = say("run_demo.py", "simulate", "--server", server, "--seed", 0)
+    assert code == 2 and "my_server.py, line 56: this never returns" in errors
+
+
+def test_a_failed_seed_is_drawn_and_can_be_repeated_from_a_file_as_windows_saves_it(tmp_path, say):
+    server = edited(tmp_path, "while self.state.commit_index <", "if self.state.commit_index <")
+    server.write_bytes(b"\xef\xbb\xbf" + server.read_bytes().replace(b"\n", b"\r\n"))
+    code, out, _ = say(
+        "run_demo.py", "simulate", "--server", server, "--seeds", "0:32", "--diagram", tmp_path / "a.svg"
+    )
+    assert code == 1 and "98  changed.wait()" in out and "T5, wait in a loop" in out and out.endswith("--seed 0\n")
+    assert "changed.wait()" in (tmp_path / "a.svg").read_text(encoding="utf-8")
+
+
+def test_server_with_a_number_is_still_short_for_servers(say):
+    assert "1 servers" in say("run_demo.py simulate --server 1 --seed 0 --seconds 0.01").out
+
+
+def test_a_breakpoint_in_the_file_freezes_the_cluster_and_quitting_is_no_mistake(tmp_path):
+    server = edited(tmp_path, ELECTS, f"{ELECTS}; breakpoint()")
+    typed = "p time.monotonic()\ncluster.show()\np time.monotonic()\nq\ny\n"
+    command = [sys.executable, str(ROOT / "run_demo.py"), "simulate", "--server", str(server), "--seed", "0"]
+    ended = subprocess.run(command, input=typed, capture_output=True, text=True, cwd=tmp_path, timeout=50)
+    before, shown, after = ended.stdout.split("(Pdb) ")[1:4]
+    assert before == after and shown.count("candidate in term 1") == 1 and "/run_elections at 0." in ended.stdout
+    assert "failed" not in ended.stdout and ended.stderr == ""
