@@ -45,6 +45,12 @@ def test_a_planted_stall_is_explained_by_its_cause(tmp_path: Path, name: str) ->
         ('self.send(sender, "request_vote_reply"', 'dict(a="request_vote_reply"', "an election", "answers no Request"),
         ("random.uniform(0.15, 0.3)", "1000", "an election", "None of n1, n2 and n3 sends heartbeats or starts"),
         ("success = term", "success = False and term", "replication", "although prev_log_index is down to 0"),
+        (
+            "= prev_log_index < len",
+            "= self.commit_index < 3 and prev_log_index < len",
+            "replication",
+            "has accepted that",
+        ),
         ("self.log[prev + 1 :]", "[]", "replication", "leads, but sends no new entries"),
         ("max(self.match_index[sender], matches)", "0", "a commit", "but leader_commit stays at 0"),
         ('=request["msg_id"]', '=request["msg_id"] + 1000', "the answer to the client", "is their own msg_id: "),

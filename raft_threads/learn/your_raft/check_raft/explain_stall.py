@@ -167,12 +167,20 @@ class Stall:
         replies = [message for message in replies if message.append_entries.entries] or replies
         if not replies or any(message.answer is not False for message in replies):
             return None
+        return self._of_rejections(name, leader, replies)
+
+    def _of_rejections(self, name: str, leader: str, replies: list[Message]) -> Cause:
         evidence = f"{name} rejects {len(replies)} AppendEntries of {leader}, the leader, in a row"
         last = replies[-1].rpc
         if last is not None and last.reply is not None and last.reply.term > last.request.term:
             evidence += f", because it is in term {last.reply.term}, and {leader} in term {last.request.term}."
             return Cause(REPLICATION, evidence, "Does a reply with a newer term make it step down?", "F2.AllServers.2")
         first, final = replies[0].append_entries.prev_log_index, replies[-1].append_entries.prev_log_index
+        accepted = (each for each in self._ever if each.sender == name and each.accepts_entries())
+        ends = [end_of(each.append_entries) for each in accepted if each.term == replies[-1].term]
+        if final == first and any(end >= final for end in ends):
+            evidence += f", at prev_log_index {final}. But it has accepted that entry before."
+            return Cause(REPLICATION, evidence, "Does it delete entries without a conflict?", "F2.AppendEntries.3")
         if final >= first and final > 1:
             moves = f"stays at {final}" if final == first else f"even rises from {first} to {final}"
             question = "Does the leader move next_index back after a rejection?"
@@ -194,7 +202,7 @@ class Stall:
             question = "Does it apply each committed entry, and then answer the client that waits for it?"
             return Cause(ANSWER, evidence + self._answers_of(leader), question, "F2.Leaders.2, F2.AllServers.1")
         accepting = sorted({each.sender for each in self._among if each.accepts_entries() and each.term == term})
-        ends = [request.prev_log_index + len(request.entries) for request in requests]
+        ends = [end_of(request) for request in requests]
         if not accepting or any(message.has_unread_entries for message in appends):
             return None
         if max(ends) == ends[0] and max(ends) <= commit + 1:
@@ -213,6 +221,11 @@ class Stall:
         asked = (each for each in self._arrived if each.receiver == server and each.sender not in self._names)
         answers = (each for each in self._sent if each.sender == server and each.receiver not in self._names)
         return f"From clients, {server} gets {kinds(asked)}; it answers with {kinds(answers)}."
+
+
+def end_of(request: AppendEntries) -> int:
+    """Return the index of the last entry that a follower has if it accepts this request."""
+    return request.prev_log_index + len(request.entries)
 
 
 def kinds(messages: Iterable[Message]) -> str:

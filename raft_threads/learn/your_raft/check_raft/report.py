@@ -123,7 +123,7 @@ def wrong_answers(window: Window, cluster: Cluster) -> Mistake:
 
 def entries_that_write(entries: Mapping[tuple[int, int], Any], key: Any, value: Any) -> list[tuple[int, int]]:
     """Return the index and term of each entry that has a client's write, with the fields of its request."""
-    if type(value) is not int or value == 0:  # a write of 0 that is rejected is tried again
+    if type(value) is not int:
         return []
     fields = [re.compile(rf'"{name}": {number}\b', re.IGNORECASE) for name, number in (("key", key), ("value", value))]
     return sorted(place for place, entry in entries.items() if all(each.search(json.dumps(entry)) for each in fields))
