@@ -97,6 +97,14 @@ SUBTLE_MISTAKES = {
     "a cas that always fails": Variant({'self.store[key] != request["from"]': "True"}, "F2.AllServers.1"),
     "0 taken for an absent key": Variant({"key not in self.store": "not self.store.get(key)"}, "S8.8"),
 }
+COUNTS_OLD_REPLIES = Variant(
+    {
+        'term == self.current_term and self.role == "leader":': 'self.role == "leader":',
+        "= matches + 1": "= min(matches + 1, len(self.log))",
+    },
+    "F2.Leaders.4",
+    "--servers 5",
+)
 REPLIES = 'self.send(sender, "append_entries_reply"'
 # For these, `rule` is what the explanation must say.
 STALLS = {

@@ -18,6 +18,7 @@ from pathlib import Path
 import pytest
 from commands_in_process import Say
 from planted_rafts import (
+    COUNTS_OLD_REPLIES,
     DIALECTS,
     INDEXES_BY_NUMBER,
     MISTAKES,
@@ -349,6 +350,15 @@ def test_nine_of_ten_runs_name_a_mistake_and_none_blames_a_sound_program(
 def test_nineteen_of_twenty_runs_find_a_subtle_mistake(name: str, tmp_path: Path) -> None:
     runs = [check_virtually(without_states(ALL[name]), tmp_path, seed=seed) for seed in range(20)]
     assert sum(said.code == 1 for said in runs) >= 19
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("seed", [0, 1, 2])
+def test_a_leader_that_is_elected_again_must_not_count_the_replies_of_its_earlier_term(
+    seed: int, tmp_path: Path
+) -> None:
+    said = check_virtually(without_states(COUNTS_OLD_REPLIES), tmp_path, "--time=120", seed=seed)
+    assert (said.code, rule_named(said.out)) == (1, COUNTS_OLD_REPLIES.rule), said
 
 
 @pytest.mark.soak

@@ -75,6 +75,20 @@ def test_a_leader_that_sends_only_to_the_server_that_is_cut_off_is_not_said_to_s
     assert "Does it wait for one follower's reply before it sends to the next" in explanation(Variant(waits), tmp_path)
 
 
+def test_leaders_that_do_not_last_are_not_blamed_for_the_few_rejections_that_they_get(tmp_path: Path) -> None:
+    text = explanation(Variant({"0.05 if": "1 if"}), tmp_path)
+    assert "does not happen: an election." in text and "slow to send heartbeats" in text
+
+
+def test_a_leader_that_moves_next_index_back_slowly_gets_the_time_that_it_needs(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(faults.Faults, "_patience", lambda self: 2.0)
+    slowly = {"= matches + 1": "= matches + 1 if success else self.next_index[sender] - (random.random() < 0.15)"}
+    said = check_virtually(without_states(Variant(slowly)), tmp_path, "--time=1")
+    assert said.code == 0 and "a follower is still catching up" in said.out, said
+
+
 def test_with_unknown_messages_it_says_that_it_cannot_tell_and_counts_them(tmp_path: Path) -> None:
     text = explanation(Variant({**SOUND["unknown messages"].changes, ANSWERS: "if False:"}), tmp_path)
     assert "We can't tell why" in text and " copy_reply; to clients: " in text and "(F2." not in text

@@ -16,8 +16,8 @@ from raft_threads.messages import AppendEntries, RequestVote
 from raft_threads.server.events.sentences import counted, listed
 
 ELECTION, REPLICATION, COMMIT, ANSWER = "an election", "replication", "a commit", "the answer to the client"
-# So many leaders in turn are too many for any of them to be the trouble.
-MANY_LEADERS = 3
+# With so many terms in turn, the trouble may be that no leader lasts. And fewer messages than FEW may be bad luck.
+MANY_TERMS, FEW = 3, 5
 
 
 class Cause(NamedTuple):
@@ -27,6 +27,8 @@ class Cause(NamedTuple):
     evidence: str
     question: str
     rules: str
+    # Whether the servers are making progress, only too slowly.
+    may_pass: bool = False
 
 
 def explain_stall(cluster: Cluster, connected: Collection[str], seconds: float) -> Iterator[str]:
@@ -50,6 +52,17 @@ def explain_stall(cluster: Cluster, connected: Collection[str], seconds: float) 
         yield "We have dropped messages to keep up. If this machine is busy, run it again; otherwise, send fewer."
     yield f"Sent in the last {seconds:.0f} s:"
     yield from (f"   {stall.sent_by(server)}" for server in sorted(connected))
+
+
+def is_catching_up(cluster: Cluster, connected: Collection[str], seconds: float) -> bool:
+    """Return whether a leader was moving next_index back in the last `seconds`. It may have just finished that."""
+    since = cluster.record.now() - seconds
+    for begins in (since, since + seconds / 2):
+        traffic = [step for step in cluster.record.traffic if step.when <= begins + seconds / 2]
+        cause = Stall(traffic, cluster.names, connected, begins).cause()
+        if cause is not None and cause.may_pass:
+            return True
+    return False
 
 
 class Stall:
@@ -78,17 +91,17 @@ class Stall:
         if not appends:
             has_unknown = any(message.rpc is None and not message.is_for_clients for message in self._among)
             return None if has_unknown else self._without_a_leader()
-        last = max(appends, key=lambda message: message.term)
-        leader, terms = last.sender, {message.term for message in appends}
-        if len(terms) < MANY_LEADERS:
-            appends = [message for message in appends if message.term == last.term]
-            return self._of_replication(leader, appends) or self._of_commit(leader, appends)
-        own = [message for message in appends if message.sender == leader]
-        is_accepted = any(message.accepts_entries() for message in self._among)
-        evidence = f"{len(terms)} leaders follow each other, and none lasts."
-        question = "Do heartbeats come well within the election timeout, and does each restart the follower's timer?"
+        by_term = Counter(message.term for message in appends)
+        ((term, _),) = by_term.most_common(1)
+        longest = [message for message in appends if message.term == term]
+        leader, terms = longest[0].sender, {each.term for each in self._among if each.asks(RequestVote)} | {*by_term}
+        if len(terms) < MANY_TERMS and len(longest) >= FEW:
+            return self._of_replication(leader, longest) or self._of_commit(leader, longest)
+        evidence = f"There are {counted(len(terms), 'term')} and {counted(len(by_term), 'leader')}. The one that lasts "
+        evidence += f"longest, {leader}, sends {len(longest)} AppendEntries."
+        question = "Is a leader blocked or slow to send heartbeats, and does each one restart the follower's timer?"
         deposed = Cause(ELECTION, evidence, question, "F2.Leaders.1, F2.Followers.2, F2.Candidates.3")
-        return deposed if is_accepted else self._of_replication(leader, own) or deposed
+        return deposed if len(longest) < FEW else self._of_replication(leader, longest) or deposed
 
     def _of_a_single_server(self) -> Cause:
         question = "Its own vote and its own log are a majority. Does it wait for a reply before it leads, or commits?"
@@ -153,19 +166,19 @@ class Stall:
     def _of_follower(self, name: str, leader: str, appends: list[Message]) -> Optional[Cause]:
         requests = [message.append_entries for message in appends if message.receiver == name]
         answers = [each for each in self._among if (each.sender, each.receiver) == (name, leader)]
-        replies = [message for message in answers if message.answers(AppendEntries)]
+        replies = [each for each in answers if each.answers(AppendEntries) and each.term == appends[0].term]
         if not requests:
             others = listed(sorted({message.receiver for message in appends}))
             evidence = f"{leader} leads, and sends AppendEntries to {others}, but none to {name}."
             question = "Does it wait for one follower's reply before it sends to the next, or forever for a lost one?"
             return Cause(REPLICATION, evidence, question, "F2.Leaders.1, F2.Leaders.3")
-        if not replies and all(message.is_for_clients for message in answers):
+        if not replies and all(each.is_for_clients or each.asks(RequestVote) for each in answers):
             evidence = f"{name} answers none of the {len(requests)} AppendEntries of {leader}, the leader."
             question = "Is it blocked, or does it skip the reply when it rejects entries?"
             return Cause(REPLICATION, evidence, question, "F2.Followers.1, F2.AppendEntries.2")
         # Some programs accept every heartbeat, so look at the requests with entries if there are any.
         replies = [message for message in replies if message.append_entries.entries] or replies
-        if not replies or any(message.answer is not False for message in replies):
+        if len(replies) < FEW or any(message.answer is not False for message in replies):
             return None
         return self._of_rejections(name, leader, replies)
 
@@ -187,7 +200,7 @@ class Stall:
             return Cause(REPLICATION, f"{evidence}, and prev_log_index {moves}.", question, "F2.Leaders.3.2")
         if final > 1:
             evidence += f", and prev_log_index only goes back from {first} to {final}."
-            return Cause(REPLICATION, evidence, "Does the leader try again at once?", "F2.Leaders.3.2")
+            return Cause(REPLICATION, evidence, "Does the leader try again at once?", "F2.Leaders.3.2", may_pass=True)
         question = "Does the follower accept entries at the start of the log, and does next_index stop there?"
         evidence += f", although prev_log_index is down to {final}."
         return Cause(REPLICATION, evidence, question, "F2.AppendEntries.2, F2.Leaders.3.2")
@@ -196,6 +209,8 @@ class Stall:
 
     def _of_commit(self, leader: str, appends: list[Message]) -> Optional[Cause]:
         requests = [message.append_entries for message in appends if message.receiver in self._connected]
+        if not requests:
+            return None
         commit, term = requests[-1].leader_commit, requests[-1].term
         if requests[0].leader_commit < commit:
             evidence = f"{leader} leads, and leader_commit rises from {requests[0].leader_commit} to {commit}. "

@@ -10,7 +10,7 @@ from typing import Callable, NoReturn
 from raft_threads.learn.checks.histories import CAS, READ, WRITE
 from raft_threads.learn.checks.states import CANDIDATE, FOLLOWER, LEADER
 from raft_threads.learn.your_raft.check_raft.cluster import DELAY, LONG_DELAY, PACE, Cluster
-from raft_threads.learn.your_raft.check_raft.explain_stall import explain_stall
+from raft_threads.learn.your_raft.check_raft.explain_stall import explain_stall, is_catching_up
 from raft_threads.learn.your_raft.check_raft.server_process import NotJudged
 from raft_threads.learn.your_raft.check_raft.traffic import Message
 from raft_threads.messages import AppendEntries, RequestVote
@@ -19,6 +19,8 @@ from raft_threads.messages import AppendEntries, RequestVote
 ENOUGH = 3
 # The run gives up after so many seconds without that, or after 15 times as long as the first election took.
 PATIENCE = 30.0
+# Fig. 2 lets a leader go back one entry per heartbeat. While it does, we wait up to so many times as long.
+MORE_PATIENCE = 10
 TIME_TO_START = 15.0
 # A server that forwards a request is given so many seconds, at least, to send it again.
 TIME_TO_RETRY = 1.5
@@ -358,13 +360,17 @@ class Faults:
         return max(PATIENCE, 15 * self._election_time)
 
     def _await_answers(self, is_done: Callable[[], object], servers: Collection[str]) -> None:
-        if not self._cluster.run_until(is_done, self._patience()):
-            self._give_up(servers)
+        for times in range(1, MORE_PATIENCE + 1):
+            if self._cluster.run_until(is_done, self._patience()):
+                return
+            if times == MORE_PATIENCE or not is_catching_up(self._cluster, servers, self._patience()):
+                self._give_up(servers, times)
+            self._say("a follower is still catching up")
 
-    def _give_up(self, servers: Collection[str]) -> NoReturn:
-        """End the run, and explain the second half of the wait: by then, what the fault has stirred up has settled."""
+    def _give_up(self, servers: Collection[str], times: int = 1) -> NoReturn:
+        """End the run, and explain the last part of the wait: by then, what the fault has stirred up has settled."""
         patience, connected = self._patience(), [name for name in servers if name in self._cluster.running]
-        problem = f"a majority is connected, but has not served its clients in {patience:.0f} s"
+        problem = f"a majority is connected, but has not served its clients in {times * patience:.0f} s"
         raise NotJudged("\n   ".join([problem, *explain_stall(self._cluster, connected, patience / 2)]))
 
 
