@@ -84,7 +84,7 @@ class Tried:
         has = "It has" if is_one else "They have"
         yield from points(f"{has} not tried:", [text for text, name in untried.items() if not counts[name]])
         missing = [text for field, text in NEEDED.items() if field not in self._fields]
-        yield from points("Not judged:", [*missing, f"timers, and what clients were told ({page('histories.md')})"])
+        yield from points("Not checked:", [*missing, f"timers, and what clients were told ({page('histories.md')})"])
         yield from points("Note:", list(self._notes.values()))
         if skipped:
             yield f"\n{counted(skipped, 'line')} without a state {'was' if skipped == 1 else 'were'} skipped."

@@ -121,8 +121,8 @@ def test_a_program_that_offers_no_cas_is_not_called_sound(tmp_path: Path, monkey
 def test_a_sound_program_gives_no_alarm_and_the_run_says_what_it_has_not_tried(runs: Runs, name: str) -> None:
     ended = runs[name][1].result()
     assert (ended.returncode, ended.stderr) == (0, ""), ended
-    assert "Nothing is wrong in this run" in ended.stdout and "Not judged" not in ended.stdout
-    assert "the leader cut off with a follower (--servers 5)" in ended.stdout
+    assert "Nothing is wrong in this run" in ended.stdout and "Not checked" not in ended.stdout
+    assert "the leader disconnected with a follower (--servers 5)" in ended.stdout
     assert ("killed servers (--kill)" in ended.stdout) == (name == "ours")
 
 

@@ -257,8 +257,8 @@ class Cluster:
         self.record.note(ARRIVED, Message(client, server, body["type"], is_for_clients=True))
 
     def _ask(self, server: str) -> None:
-        """Send a server its next request. Clients also reach a server that is cut off: that shows stale reads."""
-        # A leader that is cut off sends all its new entries again and again. Don't let them become many.
+        """Send a server its next request. Clients also reach a server that is disconnected: that shows stale reads."""
+        # A leader that is disconnected sends all its new entries again and again. Don't let them become many.
         is_due = random.randrange(max(1, min(SLOWEST, self._unanswered[server] ** 2 // 4))) == 0
         if is_due and server in self.running and self.running[server].is_ready and not self.clients_pause:
             f = READ if self.unread else random.choice(self.operations.get(server, OPERATIONS))

@@ -24,7 +24,7 @@ from raft_threads.server.system.signals import interrupted_once
 from raft_threads.server.system.streams import complaint_about
 
 LONGEST_RUN = 120
-# Of two servers, none can be cut off without stopping the other.
+# Of two servers, none can be disconnected without stopping the other.
 SIZES = (1, 3, 4, 5, 6, 7)
 OUR_OPTIONS = ("--servers", "--from-n0", "--time", "--kill", "-o")
 # A server may print one step in two lines. So a mistake ends the run only when it is so many seconds old.
@@ -38,7 +38,7 @@ A script, and a compiled program:
   {check_raft} --servers 5 --kill ./my-raft
 
 Exit codes: 0 nothing is wrong in this run; 1 something is; 2 wrong arguments,
-or the program could not be judged."""
+or the program could not be checked."""
 
 
 def main(argv: list[str]) -> int:

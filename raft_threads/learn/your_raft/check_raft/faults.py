@@ -41,19 +41,19 @@ class Faults:
             return {"the server killed": self._kill} if self._kills else {}
         forwards = self._cluster.messages.has_forwards
         return {
-            "followers cut off, then the leader": self._followers_then_leader,
+            "followers disconnected, then the leader": self._followers_then_leader,
             "old entries arrive late, and two candidates in one term": self._two_candidates,
             **({"the leader killed, then all servers": self._kill} if self._kills else {}),
             **({"forwarded requests and their answers arrive late": self._late_forwards} if forwards else {}),
-            "the leader cut off while clients pause": self._leader_while_clients_pause,
-            "the next leader cut off before the first one is repaired": self._next_leader,
-            **({"the leader cut off with a follower": self._leader_and_follower} if len(self._names) > 4 else {}),
-            "the leader cut off while its clients only read": self._leader_is_only_read,
-            "the leader cut off in a slow network": self._slow_network,
+            "the leader disconnected while clients pause": self._leader_while_clients_pause,
+            "the next leader disconnected before the first one is repaired": self._next_leader,
+            **({"the leader disconnected with a follower": self._leader_and_follower} if len(self._names) > 4 else {}),
+            "the leader disconnected while its clients only read": self._leader_is_only_read,
+            "the leader disconnected in a slow network": self._slow_network,
             "votes that arrive a term too late": self._old_votes,
             "an old leader that is heard, but hears nothing": self._one_way,
             "a leader that is elected again, and gets old replies": self._leader_returns,
-            "any half cut off": self._any_half,
+            "any half disconnected": self._any_half,
         }
 
     def untried(self) -> list[str]:
@@ -62,7 +62,7 @@ class Faults:
             *(f"{name} (a longer --time)" for name in self._faults() if name not in self._tried),
             *["killed servers (--kill)"] * (not self._kills),
             *["elections and replication (--servers 3)"] * (len(self._names) == 1),
-            *["the leader cut off with a follower (--servers 5)"] * (1 < len(self._names) < 5),
+            *["the leader disconnected with a follower (--servers 5)"] * (1 < len(self._names) < 5),
             "messages that arrive twice, power failures, membership changes",
         ]
 
@@ -127,7 +127,7 @@ class Faults:
 
         cluster.holds, before = is_first_for_its_follower, len(cluster.served)
         self._await(lambda: len(cluster.served) >= before + 2 * ENOUGH, 1)
-        self._say("cut: all links, until two servers are candidates in one term")
+        self._say("partition: each server alone, until two servers are candidates in one term")
         self._cut_all()
         self._release()
         cluster.holds = lambda message: message.asks(RequestVote) or message.answers(RequestVote)
@@ -209,7 +209,7 @@ class Faults:
         term = self._terms(LEADER).get(old)
         if term is None:  # we can't tell its heartbeats from its other messages
             return
-        self._say(f"cut: all links; then {old} is heard, but hears nothing")
+        self._say(f"partition: each server alone; then {old} is heard, but hears nothing")
         self._cut_all()
         if self._await(lambda: all(self._terms(CANDIDATE).get(name, 0) > term for name in others), 3):
             # If it steps down, its RequestVotes could depose each new leader. A correct Raft may suffer from that.
@@ -283,14 +283,14 @@ class Faults:
         return random.sample([name for name in self._names if name != self._leader()], len(self._names) - 1)
 
     def _cut_off(self, minority: list[str], remark: str = "") -> list[str]:
-        """Cut the network in two, and return the majority."""
+        """Partition the network in two, and return the majority."""
         majority = [name for name in self._names if name not in minority]
-        self._say(f"cut: {' '.join(sorted(minority))} | {' '.join(majority)}{remark}")
+        self._say(f"partition: {' '.join(sorted(minority))} | {' '.join(majority)}{remark}")
         self._cluster.cut(minority, majority)
         return majority
 
     def _replace_leader(self, remark: str = "") -> list[str]:
-        """Cut off the leader. Return the others as soon as one of them leads."""
+        """Disconnect the leader. Return the others as soon as one of them leads."""
         majority = self._cut_off([self._leader()], remark)
         self._await_election(lambda: self._cluster.served or (self._terms(LEADER) and self._leader() in majority))
         return majority

@@ -72,7 +72,7 @@ class Result:
         else:
             yield f"Nothing is wrong in this run: {counted(faults.count, 'fault')}. Another run may find more."
             yield from points("It has not tried:", faults.untried())
-            yield from points("Not judged:", self._not_judged())
+            yield from points("Not checked:", self._not_judged())
             yield from points("Note:", list(notes(self._verdicts[0], without=NO_GUESS).values()))
         if self.mistake and self._cluster.has_restarted and not any(self._cluster.disks.glob("*/*")):
             yield "\nThe servers saved nothing in $RAFT_FOLDER. If they are not meant to restart, leave out --kill."

@@ -19,7 +19,7 @@ class Rpc(NamedTuple):
     reply: Union[RequestVoteReply, AppendEntriesReply, None] = None
 
     def shows(self) -> dict[str, Any]:
-        """Return what this proves about its sender in the request's term. A refusal proves nothing."""
+        """Return what this proves about its sender in the request's term. A rejection proves nothing."""
         if self.reply is not None and self.reply[:2] != (self.request.term, True):
             return {}
         if isinstance(self.request, RequestVote):
