@@ -73,6 +73,18 @@ WRONG = {
         "self.changed.notify_all()\n            return reply",
     ),
     "sleeps with the lock": ("T3", FIRST, IDLES, "time.sleep(TIMING.heartbeat_interval)"),
+    "one thread answers all peers": (
+        "T7",
+        FIRST,
+        "Handler, ThreadingTCPServer",
+        "Handler, TCPServer as ThreadingTCPServer",
+    ),
+    "commit_index trusted after the wait": (
+        "T4",
+        FIRST,
+        "return self.state.current_term == entry.term",
+        "return self.state.commit_index >= entry.index",
+    ),
     "no fsync": ("F2.State", FIRST, "os.fsync(self.file.fileno())", "pass"),
     "a timer that is not cancelled": (
         "F2.Followers.2",

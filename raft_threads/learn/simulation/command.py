@@ -7,14 +7,11 @@ import io
 import re
 import sys
 import time
-from functools import partial
 from pathlib import Path
 from typing import Any, Optional
 
 from raft_threads.cli.commands import Parsed
-from raft_threads.cli.hints import prog
 from raft_threads.cli.output_files import refuse_unwritable
-from raft_threads.learn.checks.exit_codes import exit_code_of
 from raft_threads.learn.diagrams.command import write_svg
 from raft_threads.learn.diagrams.run import Run
 from raft_threads.learn.simulation.chaos import PROFILES
@@ -90,8 +87,7 @@ def simulate(arguments: argparse.Namespace) -> int:
         from raft_threads.learn.simulation.one_file.command import simulate_file  # the others need none of it
 
         seeds = [arguments.seed] if arguments.seed is not None else arguments.seeds[arguments.shard]
-        run_file = partial(simulate_file, arguments.server, seeds, arguments.jobs, arguments.diagram)
-        return exit_code_of(prog("simulate"), run_file) if seeds else DONE
+        return simulate_file(arguments.server, seeds, arguments.jobs, arguments.diagram) if seeds else DONE
     if arguments.seed is not None:
         plan = Plan(arguments.seed, arguments.servers, arguments.seconds, arguments.profile)
         return simulate_one(plan, arguments.trace, arguments.diagram)

@@ -74,6 +74,7 @@ def test_a_seed_repeats_exactly_however_often_the_watchdog_looks(monkeypatch):
         (ELECTS, "if", "line 56: invalid syntax"),
         (ELECTS, "while time.monotonic() < 5: pass", "line 56: this loop never waits"),
         ("import json", "import jsno", "line 11: ModuleNotFoundError"),
+        ("TIMING = ", "sys.exit(3); TIMING = ", "line 30: SystemExit: 3"),
         ("PORTS = ", "ADDRESSES = ", "it must define `Server(name)`, and `PORTS`"),
         (
             "Thread(target=self.serve_forever, daemon=True).start()",

@@ -13,10 +13,12 @@ from raft_threads.cli.hints import hint, prog
 from raft_threads.cli.paragraphs import wrapped
 from raft_threads.cli.process_pools import results_of
 from raft_threads.cli.progress import Progress
+from raft_threads.learn.checks.exit_codes import exit_code_of
 from raft_threads.learn.simulation.one_file.imports import Program
 from raft_threads.learn.simulation.one_file.picture import Picture
 from raft_threads.learn.simulation.one_file.records import CannotSimulate
 from raft_threads.learn.simulation.one_file.run import Run
+from raft_threads.learn.simulation.pdb_in_threads import debugger_of_this_thread
 
 PASSED, FAILED, WRONG, INTERRUPTED = 0, 1, 2, 130
 
@@ -73,6 +75,15 @@ def first_failure(path: Path, seeds: Sequence[int], jobs: int = 1) -> tuple[int,
 
 def simulate_file(path: Path, seeds: Sequence[int], jobs: int = 1, diagram: Optional[Path] = None) -> int:
     """Run `seeds` up to the first that fails, and print the result. Return the exit code of `simulate`."""
+    is_in_pdb = debugger_of_this_thread() is not None
+    code = exit_code_of(prog("simulate"), partial(simulate_and_tell, path, seeds, jobs, diagram))
+    if code == INTERRUPTED and is_in_pdb:
+        raise BdbQuit  # otherwise pdb would start the program again
+    return code
+
+
+def simulate_and_tell(path: Path, seeds: Sequence[int], jobs: int, diagram: Optional[Path]) -> int:
+    """Do the work of `simulate_file`."""
     try:
         seed, report = first_failure(path, seeds, jobs)
     except CannotSimulate as error:

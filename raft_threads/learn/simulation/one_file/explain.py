@@ -205,8 +205,9 @@ def hang(processes: Iterable[Process], away: set[str], sentence: str) -> Mistake
     for thread in waits:
         peers = {step.field for step in thread.process.steps if step.thread is thread and step.kind == kind.CALL}
         is_only = not any(each.calling in peers - away for each in thread.process.threads)
-        if thread.calling in away and is_only and len(peers) > 1:
-            why = f"{thread.name} calls no other peer while it waits for {thread.calling}."
+        peer = waits[thread][-1].field
+        if peer in away and (thread.accepts or (is_only and len(peers) > 1)):
+            why = f"{thread.name} serves no other peer while it waits for {peer}."
             return Mistake(f"{sentence} {why}", waits[thread], ["T7"])
     asleep = [each for each, steps in waits.items() if not each.task.wakes_by_itself and steps[-1].kind == kind.WAIT]
     for thread in asleep:
@@ -215,8 +216,13 @@ def hang(processes: Iterable[Process], away: set[str], sentence: str) -> Mistake
             return Mistake(
                 f"{sentence} The last change of {thread.process.name}'s state notified no thread.", steps, ["T6"]
             )
-    by_line = {waits[each][-1].lines: waits[each][-1] for each in asleep if waits[each][-1].lines}
-    return Mistake(f"{sentence} This is where threads wait." if by_line else sentence, list(by_line.values())[:4])
+    return Mistake(sentence)
+
+
+def sleepers(process: Process) -> list[Step]:
+    """Return where the threads of a server wait. One thread for each line is enough."""
+    waits = (step for thread in process.threads for step in holding(thread)[-1:] if step.kind in WAITS and step.lines)
+    return list({step.lines: step for step in waits}.values())[:4]
 
 
 def deadlock(threads: Mapping[Task, ServerThread], task: Task) -> Mistake:

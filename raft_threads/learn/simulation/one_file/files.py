@@ -1,6 +1,6 @@
 """What a one-file server gets for its files: real ones, in a temporary folder, of which a crash keeps what was synced.
 
-So any way to write a file works, and no path that the server names can reach the user's own files.
+So the usual ways to write a file all work, and they never reach the user's own files, such as those of a real run.
 """
 
 from __future__ import annotations

@@ -29,7 +29,7 @@ from raft_threads.server.system.text_files import encoding_of
 REFUSED = """_thread asyncio concurrent ctypes dbm http mmap multiprocessing requests shelve signal sqlite3 ssl
     subprocess urllib.request xmlrpc""".split()
 # Python builds these on what we simulate, so their own source runs here.
-REUSED = ("queue", "sched", "selectors", "shutil", "socketserver", "tempfile")
+REUSED = ("glob", "queue", "sched", "selectors", "shutil", "socketserver", "tempfile")
 OF_THREADING = ("Semaphore", "BoundedSemaphore", "Event", "Timer", "Barrier", "BrokenBarrierError")
 # What `time.time()` returns when a run begins.
 EPOCH = 1_400_000_000
@@ -183,7 +183,7 @@ def stand_ins() -> dict[str, Any]:
 
     of_threading = named(threads, "Thread Lock RLock Condition current_thread") | named(threading, "local TIMEOUT_MAX")
     of_threading |= {"get_ident": lambda: World.current.me.task.number, "_time": threads.monotonic}
-    of_threading |= refused("threading", "enumerate active_count main_thread settrace stack_size")
+    of_threading |= refused("threading", "enumerate active_count main_thread settrace stack_size excepthook")
     classes: list[Any] = [
         each for each in ast.parse(inspect.getsource(threading)).body if getattr(each, "name", "") in OF_THREADING
     ]
@@ -199,8 +199,8 @@ def stand_ins() -> dict[str, Any]:
     of_time = {f"{name}_ns": lambda clock=clock: round(clock() * SECOND) for name, clock in clocks.items()}
     of_random = {name: drawn(name) for name in random.__all__} | {"Random": Random, "SystemRandom": Random}
     of_random["seed"] = lambda seed=None: seed is None or drawn("seed")(seed)
-    of_socket = named(sockets, "create_connection create_server") | {"socket": sockets.Socket}
-    of_socket |= refused("socket", "socketpair fromfd setdefaulttimeout") | {"gethostbyname": lambda name: "127.0.0.1"}
+    of_socket = named(sockets, "create_connection create_server setdefaulttimeout") | {"socket": sockets.Socket}
+    of_socket |= refused("socket", "socketpair fromfd getaddrinfo") | {"gethostbyname": lambda name: "127.0.0.1"}
     of_path = {name: files.on_the_disk(getattr(os.path, name), count) for name, count in files.OF_OS_PATH.items()}
     of_os: dict[str, Any] = {name: files.on_the_disk(getattr(os, name), count) for name, count in files.OF_OS.items()}
     of_os |= refused("os", "fork system popen pipe kill _exit chdir execv") | {

@@ -43,6 +43,7 @@ class Process(Group):
         # The threads that have changed the state, and may not be done with it.
         self.writers: list[ServerThread] = []
         self.sockets: list[Any] = []
+        self.socket_timeout: Optional[float] = None
         # The threads that wait for the network, each with a function that says whether its wait is over.
         self.receivers: dict[Task, Callable[[], Any]] = {}
 
@@ -71,6 +72,8 @@ class ServerThread:
     calling: str = ""
     caller: str = ""
     saw_the_end: bool = False
+    # Whether it is the thread that accepts connections.
+    accepts: bool = False
     # While it waits on a condition: its lock. Without a time limit also the predicate, and since when that is true.
     waits_on: Any = None
     waits_for: Optional[Callable[[], Any]] = None

@@ -9,6 +9,7 @@ from functools import partial
 from tempfile import TemporaryDirectory
 from typing import Any, Callable, Optional
 
+from raft_threads.learn.checks.states import ServerState
 from raft_threads.learn.simulation.debuggers import debugger_behind, known_at_every_prompt
 from raft_threads.learn.simulation.one_file import explain
 from raft_threads.learn.simulation.one_file import records as kind
@@ -30,6 +31,11 @@ from raft_threads.state import State
 TICK_NS, OVERSLEPT_NS = 10 * MILLISECOND, 30 * MILLISECOND
 # How many election timeouts the servers get to commit a command.
 PATIENCE = 15
+
+
+def rank(now: ServerState) -> tuple[bool, int]:
+    """Return a key that is highest for the newest leader."""
+    return now.leads(), now.term
 
 
 class Run(World):
@@ -69,6 +75,8 @@ class Run(World):
                 return found.args[0]  # type: ignore[no-any-return]
             except Deadlock:
                 return self.deadlock
+        if self.scheduler.failure is not None:  # a thread did not end when it was told to
+            raise self.scheduler.failure
         return None
 
     def close_files(self) -> None:
@@ -113,8 +121,6 @@ class Run(World):
             stuck = next(each for each in self.starting if not each.task.done)
             frame = sys._current_frames()[stuck.task.thread.ident]  # type: ignore[union-attr,index]
             self.refuse("`Server(name)` never returns from here; start a thread for this", self.lines(frame))
-        if any(each.server is None for each in self.running.values()) and len(self.disks) > 1:
-            self.refuse("`Server(name)` exits instead of returning")
 
     def put(self, process: Process) -> None:
         """Call `put` in a new thread, and check its answer."""
@@ -151,7 +157,7 @@ class Run(World):
 
     def leader(self) -> str:
         """Return the leader with the highest term, or else the server with the highest term."""
-        return max(self.states.latest.values(), key=lambda now: (now.leads(), now.term)).server
+        return max(self.states.latest.values(), key=rank).server
 
     def term(self, name: str) -> int:
         """Return a server's term."""
@@ -184,7 +190,14 @@ class Run(World):
         mistake = explain.hang(self.running.values(), away, sentence)
         for step in self.ended if not {"T3", "T7"} & set(mistake.rules) else ():
             return Mistake(f"{sentence} A network error has ended {step.thread.name}: catch it, and try again.", [step])
-        return mistake
+        if mistake.steps:
+            return mistake
+        best = max((now for now in self.states.latest.values() if now.server not in away), key=rank)
+        if not best.leads():
+            why = f"{best.term} terms have passed" if best.term else "none has started an election"
+            return Mistake(f"{sentence} No server is the leader, and {why}.")
+        why = f"{best.server} leads with commit_index {best.commit_index}, and this is where its threads wait."
+        return Mistake(f"{sentence} {why}", explain.sleepers(self.running[best.server]))
 
     def must_commit(self, when: str) -> None:
         """Fail unless clients get answers."""

@@ -86,7 +86,7 @@ class Socket:
     def __init__(self, family: int = real.AF_INET, type: int = real.SOCK_STREAM, proto: int = 0, end: Any = None):
         world = World.current
         self.end: End = end or End(world.me.process)
-        self.timeout: Optional[float] = None
+        self.timeout = self.end.process.socket_timeout
         self.address, self.is_caller, self.users, self._is_closed = ("127.0.0.1", 0), end is None, 1, False
         self._number = len(self.end.process.sockets)
         self.end.process.sockets.append(self.end)
@@ -110,6 +110,7 @@ class Socket:
 
     def accept(self) -> tuple[Socket, tuple[str, int]]:
         """Wait for a connection, and return it."""
+        self.end.world.me.accepts = True
         self._wait(self.end.is_readable)
         return Socket(end=self.end.accepted.popleft()), self.address
 
@@ -169,6 +170,8 @@ class Socket:
         me, received = self.end.world.me, self.end.received
         if self.is_caller and not received:
             self._call()
+        elif me.accepts and not self.end.is_readable():
+            self.end.world.will_wait(kind.CALL, f"waits for a request from {self.peer}", self.peer)
         least = size if flags & real.MSG_WAITALL else 1
         self._wait(lambda: len(received) >= least or self.end.has_ended or self.end.is_closed)
         data = bytes(received[:size])
@@ -279,6 +282,11 @@ class SocketFile:
             self.flush()
         return len(data)
 
+    def writelines(self, lines: Any) -> None:
+        """Write each of `lines`."""
+        for line in lines:
+            self.write(line)
+
     def flush(self) -> None:
         """Send what was written."""
         data, self._written = self._written, b""
@@ -302,9 +310,14 @@ class SocketFile:
 def create_connection(address: tuple[str, int], timeout: Optional[float] = None, source_address: Any = None) -> Socket:
     """Return a socket that is connected to `address`."""
     socket = Socket()
-    socket.settimeout(timeout)
+    socket.settimeout(socket.timeout if timeout is None else timeout)
     socket.connect(address)
     return socket
+
+
+def setdefaulttimeout(timeout: Optional[float]) -> None:
+    """Set the timeout of new sockets."""
+    World.current.me.process.socket_timeout = timeout
 
 
 def create_server(address: tuple[str, int], **options: Any) -> Socket:

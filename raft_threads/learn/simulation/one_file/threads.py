@@ -279,12 +279,13 @@ def thread_failed(error: BaseException) -> None:
     world, me = World.current, World.current.me
     if isinstance(error, BdbQuit):
         world.scheduler.fail(error)
-    if me.task.doomed or isinstance(error, SystemExit):
+    is_starting = me.process.server is None and me.name.endswith("/main")
+    if me.task.doomed or (isinstance(error, SystemExit) and not is_starting):
         return
     places = ((frame.f_code.co_filename, number) for frame, number in walk_tb(error.__traceback__))
     lines = tuple(line for line in places if line[0] in world.sources)
     what = " ".join(f"{type(error).__name__}: {error}".split()).rstrip(":.")[:200]
-    if me.process.server is None and me.process.name not in world.states.latest:
+    if is_starting and (me.process.name not in world.states.latest or isinstance(error, SystemExit)):
         world.refuse(what, lines)
     step = world.note(kind.DONE, f"raises {type(error).__name__}", lines=lines)
     if isinstance(error, (ConnectionError, TimeoutError)) or me.saw_the_end:

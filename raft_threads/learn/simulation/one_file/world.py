@@ -240,8 +240,14 @@ class World:
         for finding in self.states.see_start(self.states.box_of(process.name, server.state)):
             self.fail(mistake_of(finding))
         process.server, process.state = server, server.state
-        for watched, mixin in ((server.state.log, WatchedLog), (server.state, WatchedState)):
-            watched.__class__ = type(type(watched).__name__, (mixin, type(watched)), {})
+        mix_in(WatchedLog, server.state.log)
+        mix_in(WatchedState, server.state)
+
+
+def mix_in(mixin: type, value: Any) -> None:
+    """Make `value` an instance of `mixin` too, whichever subclass the server has chosen."""
+    if not isinstance(value, mixin):
+        value.__class__ = type(type(value).__name__, (mixin, type(value)), {})
 
 
 def mistake_of(finding: Finding) -> Mistake:
@@ -279,7 +285,9 @@ def watched(field: str) -> Any:
     def set_(state: Any, value: Any) -> None:
         if vars(state).get(field) != value and is_watched(state):
             World.current.write(field, f"sets {field} = {getattr(value, 'value', value)}")
-            if value is Role.LEADER:
+            if field == "log":
+                mix_in(WatchedLog, value)
+            elif value is Role.LEADER:
                 World.current.states.note_votes(state)
         vars(state)[field] = value
 
