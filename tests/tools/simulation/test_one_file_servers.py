@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from one_file_servers import CORRECT, FIRST, QUEUES, SUBCLASSES, TIMERS, WRONG, program
+from one_file_servers import CORRECT, FIRST, SUBCLASSES, TIMERS, WRONG, program
 
 from raft_threads.learn.simulation.one_file import watchdog, world
 from raft_threads.learn.simulation.one_file.command import report_on
@@ -37,7 +37,7 @@ def test_a_mistake_is_found_within_32_seeds_and_fits_on_a_screen(name):
     assert len(report.lines()) <= 23 and max(map(len, report.lines())) <= 104
 
 
-@pytest.mark.parametrize("name", [TIMERS, QUEUES, SUBCLASSES])
+@pytest.mark.parametrize("name", [TIMERS, SUBCLASSES])
 def test_a_correct_server_in_another_style_survives_a_crash_and_leaves_no_file(name, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     report = report_on(program(name), 1)

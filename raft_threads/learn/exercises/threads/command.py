@@ -39,25 +39,26 @@ by setting `self.timer_restarted`, and this thread clears that again. When the t
     "ask_for_votes": """Ask `peer` for its vote whenever this server is a candidate (§5.2). This thread runs forever.
 
 There is work when `election.awaits_vote_of(self.state, peer)`. The `request` is then
-`election.vote_request(self.state)`, and its `reply` is `RequestVoteReply(*call(peer, request))`. Count that with
-`election.handle_request_vote_reply(self.state, peer, request, reply)`, and `self.save()`.""",
+`election.vote_request(self.state)`, and its `reply` is `RequestVoteReply(*call(peer, request))`. Count that
+with `election.handle_request_vote_reply(self.state, peer, request, reply)`, and `self.save()`.""",
     "replicate_to": """Send entries and heartbeats to `peer` while this server leads (§5.3). This thread runs forever.
 
 Only a leader may make a `request`, with `replication.append_entries_request(self.state, peer)`. Its `reply` is
 `AppendEntriesReply(*call(peer, request))`. Hand both to
-`replication.handle_append_entries_reply(self.state, peer, request, reply)`, and `self.save()`. The next request is
-due as soon as `replication.has_entries_for(self.state, peer)`, or else after `TIMING.heartbeat_interval` seconds.""",
+`replication.handle_append_entries_reply(self.state, peer, request, reply)`, and `self.save()`. The next request
+is due as soon as `replication.has_entries_for(self.state, peer)`, or else after
+`TIMING.heartbeat_interval` seconds.""",
     "answer": """Return the reply to a peer's request (Fig. 2). Each request has a thread of its own.
 
 If `kind` is "RequestVote", the reply is `election.handle_request_vote(self.state, RequestVote(*fields))`.
-Otherwise it is `replication.handle_append_entries(self.state, AppendEntries(*fields))`. Restart the election timer
-if `election.restarts_election_timer(reply, request_term=fields[0])`. Call `self.save()` before you return.""",
+Otherwise it is `replication.handle_append_entries(self.state, AppendEntries(*fields))`. Restart the election
+timer if `election.restarts_election_timer(reply, request_term=fields[0])`. Call `self.save()` before you return.""",
     "put": """Replicate `command`, and return True once it is committed (§5.3). Several threads may call this at once.
 
-Return False if this server is not the leader. Otherwise `entry = replication.append_command(self.state,
-command.encode())`, and `self.save()`. The entry is committed when `self.state.commit_index` reaches `entry.index`
-while `self.state.current_term` is still `entry.term`. If the term changes first, return False, because a new leader
-may replace the entry.""",
+Return False if this server is not the leader. Otherwise make an `entry` with
+`replication.append_command(self.state, command.encode())`, and `self.save()`. The entry is committed when
+`self.state.commit_index` reaches `entry.index` while `self.state.current_term` is still `entry.term`. If the term
+changes first, return False, because a new leader may replace the entry.""",
 }
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple, Optional
 
 from raft_threads.learn.simulation.one_file import records as kind
@@ -15,7 +15,9 @@ from raft_threads.learn.simulation.scheduler import Task
 
 WAITS = (kind.WAIT, kind.BLOCK, kind.SLEEP, kind.CALL)
 # The fields whose change explains the most come first.
-FIELDS = ("role", "current_term", "voted_for", "log", "commit_index")
+OF_THE_TERM = ("role", "current_term")
+FIELDS = (*OF_THE_TERM, "voted_for", "log", "commit_index")
+# The most lines of a picture. With its caption, a report then has at most 25.
 TALLEST = 17
 # The end of the words of a read, which we only show if the log matters.
 LOG_ENDS = ", whose log ends with entry "
@@ -91,55 +93,85 @@ def outermost(step: Step, other: Step) -> Step:
     return step._replace(lines=step.lines[: len(other.lines) or None])
 
 
-def collision(thread: ServerThread, mistake: Mistake, since: Optional[int] = None) -> Optional[Mistake]:
-    """Return `mistake` with the thread that changed the state after `thread` had read it, or None if there is none.
+class Collision(NamedTuple):
+    """Positions of steps: a thread reads, another one changes the state, the first takes the lock again, and acts."""
 
-    Look at the steps from position `since` on, or else at the last two times that `thread` held the lock.
-    """
-    steps, own = thread.process.steps, steps_of(thread)
-    since = [0, 0, *takes_of(thread)][-2] if since is None else since
-    own = [at for at in own if at >= since]
-    reads = [at for at in own if steps[at].kind == kind.READ]
-    others = [at for at in range(reads[0], own[-1]) if steps[at].thread is not thread] if reads else []
+    read: int
+    change: int
+    retake: list[int]
+    acts: list[int]
+    # The first step of each kind that the first thread took between reading and acting.
+    gap: dict[str, int]
+
+
+def find_collision(thread: ServerThread, since: int) -> Optional[Collision]:
+    """Return the change that best explains why `thread` acted on something outdated, from position `since` on."""
+    steps, own = thread.process.steps, [at for at in steps_of(thread) if at >= since]
+    reads = [at for at in own if steps[at].kind == kind.READ and steps[at].lines]
+    if not reads:
+        return None
+    others = [at for at in range(reads[0], own[-1]) if steps[at].thread is not thread]
     changes = [at for at in others if steps[at].kind == kind.WRITE]
-    is_put = bool(own) and not steps[own[-1]].lines
-    if is_put and not any(steps[at].field in FIELDS[:2] for at in changes):  # then only its wake-up matters
+    is_put = steps[own[-1]].kind == kind.DONE and not steps[own[-1]].lines
+    if is_put and not any(steps[at].field in OF_THE_TERM for at in changes):  # then only its wake-up matters
         changes = [at for at in others if steps[at].kind == kind.NOTIFY][-1:] or changes
     if not changes:
         return None
     overwritten = {steps[at].field for at in own if steps[at].kind == kind.WRITE and not steps[at].locks}
     ranks = [*(field for field in FIELDS if field in overwritten), *FIELDS, ""]
     change = min(changes, key=lambda at: ranks.index(steps[at].field))
-    field, earlier = steps[change].field, [at for at in reads if at < change]
-    alike = [at for at in earlier if (steps[at].field == "voted_for") == (field == "voted_for")] or earlier
-    read = alike[0 if is_put else -1]
+    earlier, is_vote = [at for at in reads if at < change], steps[change].field == "voted_for"
+    read = ([at for at in earlier if (steps[at].field == "voted_for") == is_vote] or earlier)[0 if is_put else -1]
     acts = [at for at in own if steps[at].kind in (kind.WRITE, kind.DONE) and at > change][-3:] or own[-1:]
     retake = [at for at in takes_of(thread) if change < at < acts[-1]][-1:]
     acts = [at for at in acts if at > max(retake, default=0)]
-    gap = {steps[at].kind: at for at in reversed(own) if read < at < acts[0]}
-    if not (steps[read].locks and set(steps[read].locks) & set(steps[change].locks) and retake):
-        rule = "T1"
-    elif kind.CALL in gap or (gap.keys() & {kind.WAIT, kind.SLEEP} and field):
-        rule = "T4"
-    else:
-        rule = "T5" if kind.WAIT in gap else "T2"
+    return Collision(read, change, retake, acts, {steps[at].kind: at for at in reversed(own) if read < at < acts[0]})
 
+
+def rule_for(steps: Sequence[Step], found: Collision) -> str:
+    """Return the rule that was broken, which depends on what the thread did between reading and acting."""
+    if not found.retake or set(steps[found.read].locks).isdisjoint(steps[found.change].locks):
+        return "T1"
+    if kind.CALL in found.gap or (found.gap.keys() & {kind.WAIT, kind.SLEEP} and steps[found.change].field):
+        return "T4"
+    return "T5" if kind.WAIT in found.gap else "T2"
+
+
+def steps_that_matter(steps: Sequence[Step], found: Collision) -> Iterator[Step]:
+    """Yield the steps of a collision, and where both threads take and release the lock around them."""
+    read, change, retake, acts, gap = found
+    field, theirs = steps[change].field, section(steps, change)
     shown = {read, change, *retake, *acts, *(gap[each] for each in (kind.CALL, kind.SLEEP) if each in gap)}
-    theirs = section(steps, change)
     shown |= {at for at in (*section(steps, read), *theirs) if steps[at].kind in (kind.TAKE, kind.RELEASE, kind.WAIT)}
-    shown |= {
-        at for at in theirs if steps[at].kind == kind.WRITE and steps[at].field in FIELDS[:2] and field in FIELDS[:2]
-    }
-    shown |= set([at for at in theirs if at < change and steps[at].field == field and not steps[at].locks][-1:])
-    first, last = steps[read].lines[-1][1], steps[acts[0]].lines[-1:]
-    place = f"between lines {first} and {last[0][1]}" if last else f"after line {first}"
-    why = f"Its server's {field} changed {place.replace(f'between lines {first} and {first}', f'during line {first}')}."
-    why = why if field else "Its thread woke up for another change, and did not check again."
-    # Where the other thread goes on to wait does not matter.
-    kept = [steps[at]._replace(lines=()) if at in theirs and is_end(steps[at]) else steps[at] for at in sorted(shown)]
-    kept = [step._replace(words=step.words.partition(LOG_ENDS)[0]) if field != "log" else step for step in kept]
-    kept = [outermost(step, steps[read]) if step.kind == kind.CALL else step for step in kept]
-    return Mistake(f"{mistake.sentence} {why.replace('Its server', thread.process.name)}", kept, [rule])
+    if field in OF_THE_TERM:
+        shown |= {at for at in theirs if steps[at].kind == kind.WRITE and steps[at].field in OF_THE_TERM}
+    shown.update([at for at in theirs if at < change and steps[at].field == field and not steps[at].locks][-1:])
+    for at in sorted(shown):
+        step = steps[at] if field == "log" else steps[at]._replace(words=steps[at].words.partition(LOG_ENDS)[0])
+        if at in theirs and is_end(step):  # where the other thread goes on to wait does not matter
+            step = step._replace(lines=())
+        yield outermost(step, steps[read]) if step.kind == kind.CALL else step
+
+
+def collision(thread: ServerThread, mistake: Mistake, since: Optional[int] = None) -> Optional[Mistake]:
+    """Return `mistake` with the thread that changed the state after `thread` had read it, or None if there is none.
+
+    Look at the steps from position `since` on, or else at the last two times that `thread` held the lock.
+    """
+    found = find_collision(thread, [0, 0, *takes_of(thread)][-2] if since is None else since)
+    if found is None:
+        return None
+    steps = thread.process.steps
+    first, *last = (number for at in (found.read, found.acts[0]) for _, number in steps[at].lines[-1:])
+    if last and last != [first]:
+        place = f"between lines {first} and {last[0]}"
+    else:
+        place = f"{'during' if last else 'after'} line {first}"
+    if field := steps[found.change].field:
+        why = f"{thread.process.name}'s {field} changed {place}."
+    else:
+        why = "Its thread woke up for another change, and did not check again."
+    return Mistake(f"{mistake.sentence} {why}", list(steps_that_matter(steps, found)), [rule_for(steps, found)])
 
 
 def race(other: ServerThread, write: Step) -> list[Step]:
@@ -252,7 +284,7 @@ def needless_election(follower: Process, leader: Process, away: str, calls: Sequ
     steps = follower.steps
     start = max(at for at, step in enumerate(steps) if step.kind == kind.WRITE and step.field == "role")
     election = [
-        steps[at] for at in section(steps, start) if steps[at].kind == kind.WRITE and steps[at].field in FIELDS[:2]
+        steps[at] for at in section(steps, start) if steps[at].kind == kind.WRITE and steps[at].field in OF_THE_TERM
     ]
     sentence = f"{follower.name} starts an election, although it is connected to its leader."
     ours = [

@@ -12,6 +12,7 @@ from typing import Any, Callable
 
 from raft_threads.learn.simulation.one_file.world import World
 from raft_threads.learn.simulation.policies import MILLISECOND
+from raft_threads.server.system.platforms import SYNCED_WRITES
 
 # The functions of `os` and `os.path` that take paths, and how many.
 OF_OS = dict.fromkeys("remove unlink mkdir makedirs rmdir listdir scandir stat lstat truncate access chmod".split(), 1)
@@ -58,8 +59,8 @@ class Disk:
         is_new = not os.path.exists(self.inside(path))
         descriptor = os.open(self.inside(path), flags, mode)
         self.descriptors.add(descriptor)
-        if is_new or flags & getattr(os, "O_DSYNC", 0):
-            self._synced[os.fstat(descriptor).st_ino] = None if flags & getattr(os, "O_DSYNC", 0) else b""
+        if is_new or flags & SYNCED_WRITES:
+            self._synced[os.fstat(descriptor).st_ino] = None if flags & SYNCED_WRITES else b""
         return descriptor
 
     def _by_inode(self) -> dict[int, pathlib.Path]:

@@ -174,7 +174,8 @@ def stand_ins() -> dict[str, Any]:
 
     class Random(random.Random):
         def __init__(self, seed: Any = None) -> None:
-            super().__init__(World.current.me.process.dice.random() if seed is None else seed)
+            world = World.current  # not from the server's dice, since `tempfile` only makes one in the first run
+            super().__init__(f"{world.seed} {world.me.task.number} {world.scheduler.steps}" if seed is None else seed)
 
     class DateTime(datetime.datetime):
         @classmethod
@@ -201,8 +202,8 @@ def stand_ins() -> dict[str, Any]:
     of_random["seed"] = lambda seed=None: seed is None or drawn("seed")(seed)
     of_socket = named(sockets, "create_connection create_server setdefaulttimeout") | {"socket": sockets.Socket}
     of_socket |= refused("socket", "socketpair fromfd getaddrinfo") | {"gethostbyname": lambda name: "127.0.0.1"}
-    of_path = {name: files.on_the_disk(getattr(os.path, name), count) for name, count in files.OF_OS_PATH.items()}
-    of_os: dict[str, Any] = {name: files.on_the_disk(getattr(os, name), count) for name, count in files.OF_OS.items()}
+    of_path = {name: files.on_the_disk(vars(os.path)[name], count) for name, count in files.OF_OS_PATH.items()}
+    of_os: dict[str, Any] = {name: files.on_the_disk(vars(os)[name], count) for name, count in files.OF_OS.items()}
     of_os |= refused("os", "fork system popen pipe kill _exit chdir execv") | {
         "close": files.close,
         "fdopen": open_file,

@@ -143,6 +143,7 @@ class AsLock:
             World.current.me.locks.remove(self)
             World.current.me.has_read.clear()
             World.current.note(kind.RELEASE, "releases the semaphore")
+            World.current.me.is_fresh = True  # to hold it back inside of `release` would stop its whole server
         self.release()
 
 

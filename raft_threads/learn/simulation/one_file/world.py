@@ -174,10 +174,12 @@ class World:
             return
         place = lines, role.value
         self.places.add(place)
-        # For a moment, its other threads are held wherever they are. That tries several lines at once.
+        # For a moment, its other threads are held too, to try several lines at once. But it must still answer.
         is_victim = bool(self.held_back) and self.held_back[0][0].process is me.process
         is_soon = (
-            is_victim and self.scheduler.now_ns < self.sprung_ns + 20 * MILLISECOND and not (is_waking or me.locks)
+            is_victim
+            and self.scheduler.now_ns < self.sprung_ns + 20 * MILLISECOND
+            and not (is_waking or me.locks or me.caller)
         )
         if self.trap and (is_soon or (place == self.trap and (is_victim or not self.held_back))):
             self.sprung_ns = self.sprung_ns if self.held_back else self.scheduler.now_ns
