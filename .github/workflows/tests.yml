@@ -37,4 +37,4 @@ jobs:
       - run: python run_demo.py processes
       - run: python -m raft_threads.first_server
       - run: python -m pip install -q pytest pytest-timeout
-      - run: python -m pytest tests/paper tests/cluster tests/parts/test_addresses.py tests/parts/test_cluster_identity.py
+      - run: python -m pytest -m "not soak and not browser" tests/paper tests/cluster tests/parts/test_addresses.py tests/parts/test_cluster_identity.py

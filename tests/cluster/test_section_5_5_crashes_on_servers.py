@@ -24,7 +24,13 @@ STEPS = {
     "CommitAdvanced Applied",
     "n3": "MessageReceived VoteGranted ElectionTimerSet ReplySent EntriesAppended CommitAdvanced Applied",
 }
-CRASHES = [(server, step) for server, steps in STEPS.items() for step in steps.split()]
+# After these steps, the disk has something new to store, or another server relies on it.
+DECISIVE = ("EntriesDeleted", "EntriesAppended", "BecameCandidate", "VoteGranted", "ReplySent")
+CRASHES = [
+    pytest.param(server, step, marks=() if step in DECISIVE else pytest.mark.repeats)
+    for server, steps in STEPS.items()
+    for step in steps.split()
+]
 
 
 def let_n1_lead_and_cut_it_off(cluster: SimulatedCluster) -> None:

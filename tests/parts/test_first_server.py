@@ -90,6 +90,7 @@ def test_servers_that_are_killed_at_random_keep_every_committed_command(tmp_path
         ("answers one entry early", r"n\d has applied entry (\d+), but its commit_index is only \d+"),
     ],
 )
+@pytest.mark.repeats
 def test_the_checks_find_a_planted_bug(tmp_path: Path, bug: str, found: str) -> None:
     with watched_cluster(tmp_path, bug) as cluster:
         for name in NAMES:

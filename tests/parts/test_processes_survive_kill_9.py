@@ -90,6 +90,7 @@ def test_each_increment_counts_once_through_kill_9_of_leaders_and_of_all(kills: 
                 assert sum(path.stat().st_size for path in (cluster.directory / server).iterdir()) < 15_000
 
 
+@pytest.mark.repeats
 def test_a_torn_record_is_cut_off_and_a_damaged_one_keeps_the_server_from_starting() -> None:
     """docs/storage-format.md. The others have what was cut off (§5.3)."""
     with ProcessCluster(SERVERS) as cluster, cluster.client() as client:

@@ -40,6 +40,16 @@ def test_with_starts_a_server_and_stops_it_even_after_an_exception(tmp_path):
     new_server(tmp_path, cluster=server.cluster).stop()
 
 
+def test_a_server_that_repairs_its_log_at_the_start_warns_of_it(tmp_path, caplog):
+    with serving(tmp_path) as (server, client):
+        client.execute(b"count")
+    (log,) = tmp_path.rglob("log")
+    log.write_bytes(log.read_bytes() + b"half a line")
+    with new_server(tmp_path, cluster=server.cluster):
+        (warning,) = (record for record in caplog.records if "cut off an incomplete entry" in record.message)
+    assert warning.levelname == "WARNING"
+
+
 def test_a_second_start_is_an_error_and_changes_nothing(tmp_path):
     with serving(tmp_path) as (server, client):
         for again in (server.start, server.node.start):

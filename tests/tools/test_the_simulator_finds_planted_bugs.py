@@ -173,7 +173,7 @@ RARE: dict[Any, set[str]] = {
 def test_a_planted_bug_is_found_and_named(mistake: Any, signs: set[str], seeds: int) -> None:
     """The report says which property is lost, when and where, and how to see it again."""
     # A stale read needs a write at the new leader, and writers first wait two seconds for the old one.
-    profile, seconds = ("mixed", 10) if mistake == "S8.8" else ("hostile", 3)
+    profile, seconds = ("mixed", 10) if mistake == "S8.8" else ("hostile", 2 if mistake == "S8.5" else 3)
     with pytest.MonkeyPatch.context() as patch, RULES[mistake].left_out() if mistake in RULES else nullcontext():
         if callable(mistake):
             mistake(patch)
@@ -188,7 +188,7 @@ def test_a_planted_bug_is_found_and_named(mistake: Any, signs: set[str], seeds: 
 @pytest.mark.parametrize(
     "profile, servers, seeds",
     [
-        ("hostile", 3, range(1)),
+        pytest.param("hostile", 3, range(1), marks=pytest.mark.repeats),
         ("mixed", 5, range(6, 7)),
         pytest.param("hostile", 3, range(100), marks=SOAK),
         pytest.param("mixed", 5, range(100), marks=SOAK),

@@ -250,7 +250,7 @@ DIALOGUE = {
 }
 
 
-@pytest.mark.parametrize("real", [True, False], ids=["real", "virtual"])
+@pytest.mark.parametrize("real", [True, pytest.param(False, marks=pytest.mark.repeats)], ids=["real", "virtual"])
 def test_the_shell_takes_commands_from_a_pipe(monkeypatch: pytest.MonkeyPatch, real: bool) -> None:
     """What clients, operators and trouble do (§5 to §8; Diss. §3.10), and one line for what makes no sense."""
     monkeypatch.setattr(sys, "stdin", io.StringIO("\n".join([*DIALOGUE, "get z"])))

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from processes import ROOT
+from processes import ROOT, wait_until
 
 from raft_threads.learn.checks.figure_3 import FigureThree
 from raft_threads.learn.figures import FIGURES
@@ -70,6 +70,9 @@ FIGURES_WITHOUT_A_RULE = {
     ("figure-1", "F2.State.2"),
     ("figure-12", "F2.Leaders.4"),
 }
+# With clients, a property that is violated on purpose, snapshots, and changes of members. tests/tools/figures and
+# tests/tools/demo play all figures and stories, though not in the lab.
+ONE_OF_EACH_KIND = ("figure-1", "figure-10", "figure-11", "figure-13", "story")
 # One rule of Fig. 2 for each property. tests/tools/rules runs all schedules, though not in the lab.
 ONE_FOR_EACH_PROPERTY = {rule.loses: rule.id for rule in RULES.values() if rule.schedule and rule.id.startswith("F2.")}
 
@@ -111,11 +114,11 @@ def moments_in(slices: int, acts: Sequence[Any] = ACTS, end: int = END, **settin
 # A run
 
 
-def test_the_same_acts_give_the_same_moments_however_often_the_page_asks() -> None:
+@pytest.mark.parametrize("slices", [pytest.param(60, marks=pytest.mark.repeats), 3000])
+def test_the_same_acts_give_the_same_moments_however_often_the_page_asks(slices: int) -> None:
     """To the byte: so a link shows the same run, and acting in the past keeps what was before."""
     in_one = moments_in(1)
-    assert moments_in(60) == in_one
-    assert moments_in(3000) == in_one
+    assert moments_in(slices) == in_one
     assert all(f'"act": {number}' in in_one for number in range(1, len(ACTS) + 1))
     for what in (
         "commits entry",
@@ -195,7 +198,14 @@ def test_every_kind_of_event_has_words_or_is_listed_as_having_none() -> None:
 
 
 @pytest.mark.parametrize(
-    "name", [pytest.param(name, marks=[pytest.mark.soak] * (name == "snapshot")) for name in [*FIGURES, *STORIES]]
+    "name",
+    [
+        pytest.param(
+            name,
+            marks=[pytest.mark.repeats] * (name not in ONE_OF_EACH_KIND) + [pytest.mark.soak] * (name == "snapshot"),
+        )
+        for name in [*FIGURES, *STORIES]
+    ],
 )
 def test_every_figure_and_story_plays_and_can_be_taken_over_at_a_scene(name: str) -> None:
     """Up to a scene, the moments are the same; then its cluster goes on. The page shows what the servers store."""
@@ -453,7 +463,8 @@ def test_a_breakpoint_stops_the_cluster_and_the_page_is_told_where() -> None:
     """Under pdb the cluster runs in the main thread, and HTTP in another, which goes on."""
     # Python 3.13.0 would take `--port` for its own without the first `--`.
     command = [sys.executable, "-m", "pdb", "--", "run_demo.py", "lab", "--port", "0"]
-    typed = "from raft_threads import election\nb election.begin_election\nc\n"
+    # With a breakpoint, pdb watches every call of an import, which takes long.
+    typed = "import raft_threads.learn.lab.command\nfrom raft_threads import election\nb election.begin_election\nc\n"
     with subprocess.Popen(command, cwd=ROOT, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as lab:
         assert lab.stdin is not None and lab.stdout is not None
         lab.stdin.write(typed)
@@ -462,9 +473,8 @@ def test_a_breakpoint_stops_the_cluster_and_the_page_is_told_where() -> None:
         with ThreadPoolExecutor() as page, ExitStack() as stack:
             stack.callback(lab.kill)
             page.submit(play_until_the_end, port)
-            where: Any = None
-            while not where:
-                where = json.loads(answer(port, "GET", "/where")[1])
+            wait_until(lambda: json.loads(answer(port, "GET", "/where")[1]), "the cluster does not stop")
+            where = json.loads(answer(port, "GET", "/where")[1])
     assert where["thread"].endswith("/election-timer") and where["place"].startswith("election.py:")
 
 

@@ -23,7 +23,8 @@ def place_in(text):
     return function, int(line)
 
 
-def test_step_stops_at_the_call_that_decides_and_when_stays_in_the_test():
+@pytest.mark.parametrize("goes_back", [False, pytest.param(True, marks=pytest.mark.repeats)])
+def test_step_stops_at_the_call_that_decides_and_when_stays_in_the_test(goes_back):
     """The first call asks for a free vote, and the second one decides. `back` in a rule is on docs/debugging.md."""
     first = place_of("raft_threads.election.has_not_voted_for_another").breakpoint
     with Terminal([sys.executable, "run_demo.py", "step", "f2.requestvote.2.1"]) as terminal:
@@ -35,9 +36,10 @@ def test_step_stops_at_the_call_that_decides_and_when_stays_in_the_test():
         assert "there is no server S3, only n1" in terminal.ask("when S3 becomes leader")
         at_the_end = terminal.ask("when n1 becomes leader")
         assert "that moment did not come" in at_the_end and place_in(at_the_end)[0].startswith("test_")
-        assert "candidate_id    = n3" in terminal.ask("back")
-        assert place_in(terminal.ask("back"))[0].startswith("test_")
-        assert "this is the first stop" in terminal.ask("back")
+        if goes_back:  # each time, pytest starts again
+            assert "candidate_id    = n3" in terminal.ask("back")
+            assert place_in(terminal.ask("back"))[0].startswith("test_")
+            assert "this is the first stop" in terminal.ask("back")
 
 
 @pytest.mark.soak
@@ -87,6 +89,7 @@ def test_when_goes_on_to_a_moment_of_one_server_and_back_repeats_the_run():
     """The same seed again: the moment is the same, to the microsecond."""
     with Terminal([sys.executable, "-m", "pdb", "run_demo.py", "figure-8"]) as terminal:
         terminal.prompt()
+        assert "this is the first stop" in terminal.ask("back")
         assert "when S3 becomes leader" in terminal.ask("when S3 wakes up")
         terminal.ask("when s5 becomes leader")
         moment = terminal.ask("p state.id, cluster.now")

@@ -112,6 +112,14 @@ def leave(terminal: Terminal, way: str) -> None:
         assert f"fingerprint {debugged_election.run()}\n" in terminal.text
 
 
+def step_from_line_to_line_of_the_script(terminal: Terminal) -> None:
+    """Go over a word of scenarios with `next`, during which all servers run, and into one with `step`."""
+    while "-> cluster.put(" not in terminal.text:  # the prompt opens a line earlier since Python 3.13
+        terminal.ask("n")
+    assert re.search(r"^main at 0.0\d+ s\n.*debugged_election.py.*\n-> cluster.run_for\(1\)", terminal.ask("n"))
+    assert re.search(r"cluster.py\(\d+\)run_for\(\)", terminal.ask("s"))
+
+
 @pytest.mark.parametrize("way", ["breakpoint()", "pytest", "python -m pdb"])
 def test_looking_around_and_stepping_in_a_servers_thread_changes_nothing(frozen: dict[str, Terminal], way: str) -> None:
     """Expressions that call into servers, also into the one whose lock is held; `where`, `next` and `step`."""
@@ -144,10 +152,12 @@ def test_what_would_have_to_wait_is_refused_at_every_prompt(frozen: dict[str, Te
         terminal.send(signal.SIGINT)
         terminal.read_until("Ctrl-C\n")
         assert "n1 follower, term 0" in terminal.ask("cluster.show()")
+    if way == "breakpoint() in main":
+        step_from_line_to_line_of_the_script(terminal)
     leave(terminal, way)
 
 
-@pytest.mark.parametrize("command", ["n", "s"])
+@pytest.mark.parametrize("command", [pytest.param("n", marks=pytest.mark.repeats), "s"])
 def test_a_step_over_a_line_that_waits_comes_back_to_this_thread(command: str) -> None:
     """Other threads run, time passes, and the prompt says so. At the end of a function, `next` leads to its caller:
     until Python 3.13, pdb by itself goes on to some other function if no breakpoint was there.
@@ -182,16 +192,6 @@ def test_a_step_over_a_line_that_waits_comes_back_to_this_thread(command: str) -
             answer = terminal.ask(command)
             assert "scheduler.py" not in answer and "primitives.py" not in answer
         leave(terminal, "python -m pdb")
-
-
-def test_steps_in_main_go_from_line_to_line_of_the_script() -> None:
-    """`step` into a word of scenarios, `next` over one: all servers run during it."""
-    with at_a_prompt(SCRIPT, "breakpoint", "main") as terminal:
-        while "-> cluster.put(" not in terminal.text:  # the prompt opens a line earlier since Python 3.13
-            terminal.ask("n")
-        assert re.search(r"^main at 0.0\d+ s\n.*debugged_election.py.*\n-> cluster.run_for\(1\)", terminal.ask("n"))
-        assert re.search(r"cluster.py\(\d+\)run_for\(\)", terminal.ask("s"))
-        leave(terminal, "breakpoint()")
 
 
 def test_what_is_changed_at_a_prompt_is_no_step_and_lets_nobody_else_run() -> None:

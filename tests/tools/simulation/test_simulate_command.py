@@ -68,7 +68,13 @@ def test_a_run_names_only_the_faults_that_it_has() -> None:
 
 
 # In the second one, an operator waits for a server until the time is up, and then acts again.
-@pytest.mark.parametrize("run", ["--seed 7 --seconds 0.1 --servers 3", "--seed 15 --seconds 3 --servers 1"])
+@pytest.mark.parametrize(
+    "run",
+    [
+        pytest.param("--seed 7 --seconds 0.1 --servers 3", marks=pytest.mark.repeats),
+        "--seed 15 --seconds 3 --servers 1",
+    ],
+)
 def test_a_run_is_the_same_to_the_byte_in_every_process(tmp_path: Path, run: str) -> None:
     """Whatever hashes text gets, whatever ran before, and in development mode."""
     here, there = tmp_path / "here.jsonl", tmp_path / "there.jsonl"

@@ -67,7 +67,10 @@ def test_the_rules_own_texts_are_complete_and_can_take_their_places() -> None:
         assert run(Plan(seed=6, servers=5, seconds=1.0)).failure is None
 
 
-@pytest.mark.parametrize("rule", ["F2.Leaders.4", "F13.6", "S6.4", "S7.1", "S8.5"])
+@pytest.mark.parametrize(
+    "rule",
+    ["F2.Leaders.4", *(pytest.param(rule, marks=pytest.mark.repeats) for rule in ("F13.6", "S6.4", "S7.1", "S8.5"))],
+)
 def test_with_a_rules_own_text_its_run_loses_nothing(rule: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(answers, "trouble_on_an_ordinary_day", lambda: None)
     assert answers.loss_in(tried(card_of(rule)["code"], rule)["moments"]) is None

@@ -50,19 +50,20 @@ pytestmark = pytest.mark.timeout(200)
 
 @pytest.fixture(name="runs", scope="module")
 def runs_side_by_side(tmp_path_factory: pytest.TempPathFactory) -> Runs:
-    """They mostly wait. A mistake ends its run within seconds; the long --time is for bad luck on a busy machine."""
-    folders = {name: tmp_path_factory.mktemp("run") for name in ("wrong", "sound", "ours")}
+    """They mostly wait."""
+    folders = {name: tmp_path_factory.mktemp("run") for name in ("sound", "ours")}
     with ThreadPoolExecutor(len(folders)) as pool:
         runs = {
-            "wrong": pool.submit(check_variant, MISTAKES["nothing saved"], folders["wrong"], "--time=120"),
             "sound": pool.submit(check_variant, SOUND["as it is"], folders["sound"], "--time=5", "-o", "my run"),
             "ours": pool.submit(check_raft, folders["ours"], "--time=3", *OUR_SERVER),
         }
     return {name: (folders[name], run) for name, run in runs.items()}
 
 
-def test_real_processes_that_save_nothing_are_found_out_when_they_are_killed(runs: Runs) -> None:
-    ended = runs["wrong"][1].result()
+@pytest.mark.repeats
+def test_real_processes_that_save_nothing_are_found_out_when_they_are_killed(tmp_path: Path) -> None:
+    """The mistake ends the run within seconds; the long --time is for bad luck on a busy machine."""
+    ended = check_variant(MISTAKES["nothing saved"], tmp_path, "--time=120")
     assert (ended.returncode, rule_named(ended.stdout)) == (1, "F2.State.1"), ended
 
 
@@ -305,7 +306,7 @@ def test_wrong_arguments_are_refused(say: Say, arguments: str, complaint: str) -
 
 
 @pytest.mark.skipif(sys.platform == "win32", reason="needs signals and fork")
-@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+@pytest.mark.parametrize("number", [pytest.param(signal.SIGINT, marks=pytest.mark.repeats), signal.SIGTERM])
 def test_after_an_interrupt_all_servers_and_their_children_are_gone(tmp_path: Path, number: int) -> None:
     """Each of the six processes has a connection to this test, which ends when the process does."""
     with socket.create_server(("127.0.0.1", 0)) as listener:
