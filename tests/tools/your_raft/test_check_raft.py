@@ -80,7 +80,7 @@ def test_a_planted_mistake_is_named_by_its_rule(tmp_path: Path, name: str) -> No
         "entries of old terms counted",
         "entries deleted without a conflict",
         "two of five are a majority",
-        *SUBTLE_MISTAKES,
+        *(name for name in SUBTLE_MISTAKES if name != "a command applied twice"),  # the next test has that one
     ],
 )
 def test_a_mistake_is_named_without_printed_states(tmp_path: Path, name: str) -> None:
@@ -90,6 +90,7 @@ def test_a_mistake_is_named_without_printed_states(tmp_path: Path, name: str) ->
 
 def test_a_command_that_is_applied_twice_is_shown_with_its_two_entries(tmp_path: Path) -> None:
     said = check_virtually(without_states(SUBTLE_MISTAKES["a command applied twice"]), tmp_path)
+    assert (said.code, rule_named(said.out)) == (1, ALL["a command applied twice"].rule), said
     assert re.search(r"appended the write of \d+ more than once: as entry \d+ of term \d+", said.out), said
 
 
