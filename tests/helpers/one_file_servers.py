@@ -85,6 +85,13 @@ WRONG = {
         "return self.state.current_term == entry.term",
         "return self.state.commit_index >= entry.index",
     ),
+    "a request made without the lock": ("T1", FIRST, "    request = election.vote", "request = election.vote"),
+    "one wait for leadership": (
+        "T5",
+        FIRST,
+        "self.changed.wait_for(lambda: self.state.role is Role.LEADER)",
+        "self.state.role is Role.LEADER or self.changed.wait()",
+    ),
     "no fsync": ("F2.State", FIRST, "os.fsync(self.file.fileno())", "pass"),
     "a timer that is not cancelled": (
         "F2.Followers.2",

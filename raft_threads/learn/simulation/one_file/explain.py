@@ -132,7 +132,8 @@ def rule_for(steps: Sequence[Step], found: Collision) -> str:
     """Return the rule that was broken, which depends on what the thread did between reading and acting."""
     if not found.retake or set(steps[found.read].locks).isdisjoint(steps[found.change].locks):
         return "T1"
-    if kind.CALL in found.gap or (found.gap.keys() & {kind.WAIT, kind.SLEEP} and steps[found.change].field):
+    is_put = not steps[found.acts[-1]].lines
+    if found.gap.keys() & {kind.CALL, kind.SLEEP} or (kind.WAIT in found.gap and is_put and steps[found.change].field):
         return "T4"
     return "T5" if kind.WAIT in found.gap else "T2"
 

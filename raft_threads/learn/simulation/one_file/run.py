@@ -360,5 +360,5 @@ class Run(World):
             stuck = next(each for each in puts if not each.task.done)
             self.fail(explain.lost_wake_up(stuck, "never returns, although the cluster has long gone on"))
         for lock, (process, mistake) in self.suspicions.items():
-            if lock == "race" or process.guards == {lock}:
+            if isinstance(lock, str) or process.guards == {lock}:
                 self.fail(mistake)

@@ -294,5 +294,6 @@ def thread_failed(error: BaseException) -> None:
         world.end_step()
     else:
         mistake = explain.Mistake(f"{me.name} ends with {what}.")
-        is_race = isinstance(error, (LookupError, ValueError, AssertionError))
-        world.blame(mistake) if is_race else world.fail(explain.alone(me, mistake))
+        if isinstance(error, (AttributeError, NameError, TypeError, RuntimeError)):  # no other thread is to blame
+            world.fail(explain.alone(me, mistake))
+        world.blame(mistake)

@@ -58,7 +58,7 @@ class World:
         self.trap: Optional[tuple[tuple[Line, ...], str]] = None
         self.held_back: list[tuple[ServerThread, int]] = []
         self.sprung_ns = 0
-        # Mistakes that are reported only if the run shows no damage, which teaches more: by their lock, or by "race".
+        # Mistakes that are reported only if the run shows no damage, which teaches more: by their lock, or by a name.
         self.suspicions: dict[Any, tuple[Process, Mistake]] = {}
         # The last step of a thread that a network error ended.
         self.ended: list[Step] = []
@@ -196,6 +196,8 @@ class World:
             me.has_read.update(("role", "current_term", "log", "commit_index", field))
         else:
             self._interrupt(me)
+            if me.process.guards and sys._getframe(2).f_code.co_name in ("vote_request", "append_entries_request"):
+                self._suspect_request(me)
         if field == "voted_for":
             self.note(kind.READ, f"sees voted_for = {fields[field]}", field)
         else:
@@ -219,6 +221,15 @@ class World:
                 self.suspicions["race"] = process, Mistake(text, explain.race(other, step), ["T1"])
         if me not in process.writers:
             process.writers.append(me)
+
+    def _suspect_request(self, me: ServerThread) -> None:
+        """Note that a thread makes a request without the lock that others take. A peek at one field can be harmless."""
+        if "request" not in self.suspicions:
+            changes = [step for step in me.process.steps if step.kind == kind.WRITE and step.thread is not me]
+            if changes:
+                text = f"{me.name} makes a request without the lock, so it may mix parts of two different states."
+                steps = [changes[-1], self.note(kind.READ, "reads the state without the lock")]
+                self.suspicions["request"] = me.process, Mistake(text, steps, ["T1"])
 
     def _interrupt(self, me: ServerThread) -> None:
         self.count()
