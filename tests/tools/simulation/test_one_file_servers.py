@@ -109,6 +109,11 @@ def test_a_failed_seed_is_drawn_and_can_be_repeated_from_a_file_as_windows_saves
     assert "changed.wait()" in (tmp_path / "a.svg").read_text(encoding="utf-8")
 
 
+def test_wait_for_without_lambda_gets_a_hint_at_a_line_that_still_holds_the_lock():
+    report = report_on(program(FIRST, "lambda: self.timer_restarted", "self.timer_restarted"), 0)
+    assert "write `lambda:`" in report.caption and "releases" not in "".join(report.picture.text())
+
+
 def test_server_with_a_number_is_still_short_for_servers(say):
     assert "1 servers" in say("run_demo.py simulate --server 1 --seed 0 --seconds 0.01").out
 

@@ -140,6 +140,7 @@ def check(path: Path) -> bool:
     if report.caption:
         tell_of_failure(path, seed, report, None, repeat=True)
         return False
-    print(f"All green: {report.commands} puts returned True. Now run your file as three real processes:")
+    print(f"All green: {report.commands} puts returned True. Now run your file as three real processes,")
+    print("which keep their files in a temporary folder:")
     print(f"   {to_type(['python3', str(path)])}\nCompare with ours:\n   {hint('exercise', 'solution', THREADS)}")
     return True

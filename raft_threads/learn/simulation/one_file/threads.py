@@ -113,7 +113,7 @@ class Lock(primitives.Lock):
             me.has_read.clear()
         if me.waits_on is self:
             me.lines = world.note(kind.WAIT, "waits, and releases the lock" if self.is_theirs else "waits").lines
-        elif self.is_theirs:
+        elif self.is_theirs and sys.exc_info()[0] is None:  # or it would seem to come before the line that raised
             world.note(kind.RELEASE, "releases the lock", lines=())
         super().drop()
         world.end_step(unless_guarded=guards is None or self not in guards)
@@ -170,6 +170,8 @@ class Condition(primitives.Condition):
 
     def wait_for(self, predicate: Callable[[], Any], timeout: Optional[float] = None) -> Any:
         """Wait until `predicate()` is true, or `timeout` seconds pass. Return its last result."""
+        if not callable(predicate):
+            raise TypeError(f"wait_for needs a function, but got {predicate!r}; write `lambda:` before the condition")
         end = None if timeout is None else monotonic() + timeout
         while not (result := predicate()) and (end is None or monotonic() < end):
             self._wait(None if end is None else end - monotonic(), predicate)

@@ -9,12 +9,12 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from raft_threads.learn.simulation.debuggers import is_at_a_prompt
-from raft_threads.learn.simulation.one_file.world import World
+from raft_threads.learn.simulation.one_file.world import MUST_WAIT, World
 from raft_threads.learn.simulation.scheduler import Killed
 
 # We look so often, in real seconds, and give up on a thread that has not moved on after so many looks.
 INTERVAL, LOOKS = 0.25, 12
-STUCK = "this never returns or waits in the simulator; a loop must wait on a condition, or sleep"
+STUCK = f"this never returns or waits in the simulator; {MUST_WAIT}"
 
 
 @contextmanager

@@ -26,7 +26,8 @@ from raft_threads.state import Role, State
 # After so many operations at one instant, a thread is in a busy loop.
 MOST_AT_ONE_INSTANT = 20_000
 MOST_THREADS = 1000
-BUSY = "this loop never waits, so time can't pass; wait on a condition in it, or sleep"
+MUST_WAIT = "a loop must sleep or wait, and `wait_for` does not wait while its predicate is true"
+BUSY = f"this loop never waits, so time can't pass; {MUST_WAIT}"
 
 
 class Found(Exception):
