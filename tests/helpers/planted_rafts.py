@@ -114,7 +114,7 @@ STALLS = {
             # With a new random timeout each time, the other server would soon be first.
             "random.uniform(0.15, 0.3)": "0.3 + 0.1 * int(self.id[1:]) ** 2",
         },
-        "never runs itself.\n   Does a rejected RequestVote restart its timer? (F2.Followers.2)",
+        " itself.\n   Does a rejected RequestVote restart its timer? (F2.Followers.2)",
     ),
     "a leader does not count itself": Variant(
         {"sorted([len(self.log) - 1, *": "sorted([0, *"}, "Does the leader count itself? (F2.Leaders.4)"

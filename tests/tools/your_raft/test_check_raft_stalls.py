@@ -10,6 +10,9 @@ from virtual_rafts import check_virtually
 
 from raft_threads.learn.your_raft.check_raft import faults
 from raft_threads.learn.your_raft.check_raft.exceptions import Exceptions
+from raft_threads.learn.your_raft.check_raft.explain_stall import Stall
+from raft_threads.learn.your_raft.check_raft.traffic import SENT, Message, Rpc, Step
+from raft_threads.messages import RequestVote, RequestVoteReply
 
 LATE_IN_A_RUN = "an old leader restarts the timer"
 
@@ -73,6 +76,17 @@ def test_a_leader_that_sends_only_to_the_server_that_is_cut_off_is_not_said_to_s
         "class Server:\n": "class Server:\n    turn = 0\n",
     }
     assert "Does it wait for one follower's reply before it sends to the next" in explanation(Variant(waits), tmp_path)
+
+
+def test_a_server_that_runs_once_after_a_lost_message_is_still_the_one_whose_timer_is_restarted() -> None:
+    traffic, denial = [], RequestVoteReply(0, False)
+    for term in range(1, 21):
+        candidate, voter = ("n3", "n2") if term == 10 else ("n2", "n3")
+        request = RequestVote(term, candidate, 0, 0)
+        traffic.append(Message(candidate, voter, "request_vote", Rpc(request)))
+        traffic.append(Message(voter, candidate, "vote", Rpc(request, denial), answer=False))
+    stall = Stall([Step(SENT, message, 0.0, None) for message in traffic], ["n1", "n2", "n3"], ["n2", "n3"], 0.0)
+    assert stall.cause().evidence.endswith("n3 rejects every vote but runs only 1 time itself.")
 
 
 def test_leaders_that_do_not_last_are_not_blamed_for_the_few_rejections_that_they_get(tmp_path: Path) -> None:

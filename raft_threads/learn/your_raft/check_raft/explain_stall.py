@@ -131,8 +131,10 @@ class Stall:
             if not answers and any(message.receiver == name for message in asks):
                 question = "Is it blocked, or does it skip the reply when it denies a vote?"
                 return Cause(ELECTION, f"{begins} {name} answers no RequestVote.", question, "F2.Followers.1")
-            if answers == {False} and not any(message.sender == name for message in asks):
-                evidence = f"{begins} {name} rejects every vote but never runs itself."
+            runs = sum(candidate == name for candidate, _ in elections)
+            if answers == {False} and FEW * runs < len(elections):  # after a lost RequestVote, its timer may run out
+                itself = f"runs only {counted(runs, 'time')}" if runs else "never runs"
+                evidence = f"{begins} {name} rejects every vote but {itself} itself."
                 return Cause(ELECTION, evidence, "Does a rejected RequestVote restart its timer?", "F2.Followers.2")
         denials = [message for message in replies if message.answer is False]
         split = sum((message.sender, message.term) in elections for message in denials)
