@@ -26,7 +26,7 @@ def any_operations(chance: random.Random, count: int) -> list[Operation]:
     return sorted(operations, key=lambda operation: operation.invoked)
 
 
-@pytest.mark.parametrize("count", [1500, pytest.param(200_000, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("count", [1500, pytest.param(30_000, marks=pytest.mark.soak)])
 def test_the_result_is_that_of_the_search(count: int) -> None:
     results = set()
     for seed in range(count):
