@@ -41,7 +41,7 @@ class WakeUp:
     def wait(self, timeout: float) -> Optional[bytes]:
         """Return the result, or None after `timeout` seconds. Raises the exception given to `fail`."""
         deadline = self._clock.monotonic() + timeout
-        while not self._outcome_known.acquire(timeout=max(0.0, timeout)):
+        while not self._outcome_known.acquire(True, timeout if timeout > 0 else 0.0):
             # The lock's timeout also counts the time while this process was suspended, and our clock may not.
             timeout = deadline - self._clock.monotonic()
             if timeout < ROUNDING:

@@ -41,7 +41,8 @@ class RunningClock:
     def monotonic(self) -> float:
         """Return the time in seconds. After `fg`, it is right even before the watching thread has run again."""
         limit, left_out = self._seen
-        return min(self._real(), limit) - left_out
+        now = self._real()
+        return (now if now < limit else limit) - left_out  # every request asks, and `min` takes twice as long
 
     def look(self) -> None:
         """Note that this process runs now."""
