@@ -7,6 +7,7 @@ import os
 import reprlib
 import traceback
 import weakref
+from bdb import BdbQuit
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from types import CoroutineType, GeneratorType
@@ -180,6 +181,8 @@ class CheckedMachine:
 
     def _raised(self, method: str, error: BaseException) -> str:
         """Return what `method` raised, and at which line of the method's own file."""
+        if isinstance(error, BdbQuit):  # typing `q` at a breakpoint in the method is no mistake
+            raise error
         frames = [frame for frame in traceback.extract_tb(error.__traceback__) if frame.filename != __file__]
         own = [frame for frame in frames if frame.filename == frames[0].filename]
         where = f" ({os.path.basename(own[-1].filename)}, line {own[-1].lineno})" if own else ""

@@ -4,6 +4,7 @@ import itertools
 import logging
 import sys
 import threading
+from bdb import BdbQuit
 
 import pytest
 from doubles import Bench
@@ -14,6 +15,7 @@ from raft_threads import Client, NotExecuted, OutcomeUnknown, RaftServer, StateM
 from raft_threads.configuration import Configuration
 from raft_threads.log import SnapshotMetadata
 from raft_threads.messages import InstallSnapshot
+from raft_threads.server.checked_machine import CheckedMachine
 from raft_threads.server.network import rpc_server
 from raft_threads.server.network.transport import RequestRefused
 from raft_threads.server.network.wire import MAX_LINE_BYTES
@@ -261,6 +263,13 @@ def test_a_state_machine_without_snapshots_runs_but_is_warned_about(tmp_path, ca
     assert complaints(caplog) == [
         "n1: Small has no capture or restore or check, so this server will stop when a snapshot needs it"
     ]
+
+
+@pytest.mark.parametrize("method", ["apply", "query", "restore"])
+def test_leaving_the_debugger_in_a_method_ends_the_run_and_is_not_taken_for_a_mistake(method):
+    machine = CheckedMachine(counter_with(**{method: raises(BdbQuit())}))
+    with pytest.raises(BdbQuit):
+        getattr(machine, method)(b"")
 
 
 # No thread ends unnoticed

@@ -17,6 +17,7 @@ import itertools
 import logging
 import sys
 import threading
+from bdb import BdbQuit
 from collections.abc import Sequence
 from typing import Any, Callable, NoReturn, Optional
 
@@ -404,6 +405,8 @@ class Scheduler:
 
     def _tell_where_it_happened(self, error: BaseException) -> None:
         """Add thread, time and seed to an error that is raised in main: the traceback does not have them."""
+        if isinstance(error, BdbQuit):  # leaving the debugger is no error, and before Python 3.11 a note is printed
+            return
         task = self.failed_task or self.main
         add_note(error, f"in {task.name} at {self.now_ns / SECOND:.6f} s of virtual time, seed {self.seed}")
 
