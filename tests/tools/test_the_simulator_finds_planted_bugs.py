@@ -178,7 +178,9 @@ def test_a_planted_bug_is_found_and_named(mistake: Any, signs: set[str], seeds: 
         if callable(mistake):
             mistake(patch)
         # A seed that finds it soon, so the test is short.
-        first = {"S8.5": 36, the_end_of_a_write_wakes_no_thread: 3}.get(mistake, 2)
+        first = {"S8.5": 36, the_end_of_a_write_wakes_no_thread: 3, reply_of_an_old_term_is_believed: 836}.get(
+            mistake, 2
+        )
         results = (run(Plan(seed, 3, seconds, profile)) for seed in range(first, first + seeds))
         result = next(result for result in results if result.failure is not None)
     assert result.failure in signs, result.report
