@@ -1,7 +1,7 @@
 """What the dissertation adds to the paper: Pre-Vote (§9.6), leadership transfer (§3.10), check-quorum (§6.2).
 
-Raft is correct without them. Pre-Vote is off by default, and check-quorum on (`server/options.py`). A transfer happens
-only on command. Every function works on plain state, never blocks, and is called with the lock held.
+Raft is correct without them. `serve` uses Pre-Vote and check-quorum, and the demo doesn't (`server/options.py`). A
+transfer happens only on command. Every function works on plain state, never blocks, and is called with the lock held.
 """
 
 from __future__ import annotations

@@ -149,12 +149,14 @@ def parse_amount(text: str) -> int:
 
 def status(client: Client, arguments: argparse.Namespace) -> int:
     """Print the state of every server, as a table or as JSON."""
-    reports = client.status()
+    reports, notes = client._status_and_notes()
     if arguments.json:
         print(json.dumps([report.values() for report in reports], indent=2))
         print("".join(f"{mistake}\n" for mistake in other_clusters(reports)), end="", file=sys.stderr)
     else:
         print("\n".join(table(reports, arguments.wide or has_room_for(table(reports)[: len(reports) + 1]))))
+    for note in notes:
+        print(printable(note), file=sys.stderr)
     return DONE if any(report.status for report in reports) else NO
 
 

@@ -6,7 +6,7 @@ To rename a module or a folder, add a line to FORMER_NAMES. Nothing is loaded un
 from __future__ import annotations
 
 import sys
-from contextlib import nullcontext  # noqa: F401 - nothing rewrites the streams any more
+from contextlib import nullcontext  # it also stands for what once rewrote the streams
 from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder
 from importlib.util import find_spec
@@ -222,6 +222,7 @@ FORMER_CONTENTS = {
     "replication.refuse_the_impossible": "server.handlers.refuse_the_impossible",
     "rpc_server.Conversation": "server.network.rpc_server.ConnectionHandler",
     "server.KeyValueServer": "server.raft_server.KeyValueServer",
+    "learn.simulation.pdb_in_threads.leaving_is_no_failure": "cli.former_names._leaving_is_no_failure",
     "server.events.sentences.LogLines": "server.events.log_lines.LogLines",
     "server.peer_thread.SecondPeerThread": "server.peer_thread.HeartbeatThread",
     "server_invariants.check_moment": "learn.checks.server_state.check_summary",
@@ -238,6 +239,11 @@ READING = ("Questions", "The code", "Fig. 16, measured", "Left open")
 def write(write_as_it_is: Callable[[str], int], text: str) -> int:
     """Write a text of ours with the names that commands and pages have here."""
     return write_as_it_is(import_module("raft_threads.cli.hints").for_this_place(text))
+
+
+def _leaving_is_no_failure(left: type[Exception]) -> nullcontext[None]:
+    """Do nothing: a node no longer logs a failure when the user leaves the debugger."""
+    return nullcontext()
 
 
 def run_parsed(argv: list[str], program: str) -> int:

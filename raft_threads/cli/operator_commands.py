@@ -23,7 +23,7 @@ from raft_threads.server.system.streams import printable
 SHORT, LONG = 5.0, 60.0
 CHANGES = (
     ("add", "ID=HOST:PORT", "add servers that were started with --join"),
-    ("remove", "ID", "remove servers; they may be down"),
+    ("remove", "ID", "remove servers, even if they are down; a majority of the others must be running"),
     ("set", "ID=HOST:PORT", "replace the cluster's servers by these"),
 )
 
@@ -38,7 +38,7 @@ def add_operator_commands(commands: Any) -> None:
         metavar="ID",
         nargs="?",
         type=parse_name,
-        help="the next leader (default: the most up-to-date server)",
+        help="the next leader (default: the most up-to-date server that answers)",
     )
     purpose = "make server ID compact its log now"
     compaction = add_command(commands, "snapshot", snapshot, purpose, {}, LONG)

@@ -11,7 +11,7 @@ from typing import NamedTuple, Optional
 from raft_threads import __version__
 from raft_threads.cli.commands import AT_FIRST, LEARNING, SERVING, Command, Parsed, parser_with
 from raft_threads.cli.hints import PROJECT, for_this_place, is_project
-from raft_threads.server.system.streams import run_and_flush
+from raft_threads.server.system.streams import printable, run_and_flush
 
 INTERRUPTED = 130
 EXIT_CODES = """\
@@ -122,6 +122,9 @@ def overview(argv: list[str], program: Program) -> int:
         return 0
     if arguments.command is None:
         parser.error("name a command; --list shows them")
+    misplaced = next((word for word in argv if word in program.commands), None)
+    if misplaced is not None and argv[0].startswith("-"):
+        parser.error(f"write the command before its options: {program.name} {misplaced} {printable(argv[0])} ...")
     import difflib  # only for a mistake, so that the other commands start sooner
 
     near = difflib.get_close_matches(arguments.command, program.commands, n=3)

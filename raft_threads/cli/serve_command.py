@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import re
+from dataclasses import replace
 from typing import Any, Optional
 
 from raft_threads.cli.cluster_options import add_cluster_arguments
@@ -64,7 +65,14 @@ def add_serve(commands: Any) -> None:
     parser.add_argument(
         "--pre-vote",
         action="store_true",
-        help="before an election, ask the other servers whether they would vote for this one",
+        default=SERVER_OPTIONS.pre_vote,
+        help="before an election, ask the other servers whether they would vote for this one (default)",
+    )
+    parser.add_argument(
+        "--no-pre-vote",
+        action="store_false",
+        dest="pre_vote",
+        help="hold elections as in the paper: then a server that can send but not receive can stop the cluster",
     )
     parser.add_argument(
         "--check-quorum",
@@ -110,7 +118,12 @@ def complete_serve_arguments(parser: argparse.ArgumentParser, arguments: argpars
             arguments.listen = parse_listen(arguments.listen, arguments.cluster[arguments.id])
         except ValueError as error:
             parser.error(f"--listen: {error}")
-    arguments.options = Options(arguments.snapshot_threshold, arguments.pre_vote, arguments.check_quorum)
+    arguments.options = replace(
+        SERVER_OPTIONS,
+        snapshot_threshold=arguments.snapshot_threshold,
+        pre_vote=arguments.pre_vote,
+        check_quorum=arguments.check_quorum,
+    )
     shortest, longest = arguments.election_timeout
     interval = shortest / _HEARTBEATS if arguments.heartbeat_interval is None else arguments.heartbeat_interval
     try:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 import logging
 import os
 import reprlib
@@ -11,9 +12,10 @@ from bdb import BdbQuit
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from types import CoroutineType, GeneratorType
-from typing import Any, Callable
+from typing import Any, Callable, Optional
 
 from raft_threads.entry_format import BadLine
+from raft_threads.server._machine_code import is_stub, reads_live_state
 from raft_threads.server.network.client_messages import MACHINE_FAILED, QueryFailed
 from raft_threads.server.storage.interface import StorageError
 from raft_threads.state_machine import LazyRecords, StateMachine
@@ -69,6 +71,22 @@ class WatchedRecords(Iterator[bytes]):
         return next(self._records)
 
 
+def _needs_an_object(machine: Any) -> bool:
+    """Return whether the class `machine` can't execute a command by itself, as it could with class methods."""
+    try:
+        inspect.signature(machine.apply).bind(b"")
+    except (AttributeError, TypeError):
+        return True
+    return False
+
+
+def _lacks(machine: StateMachine, name: str) -> bool:
+    """Return whether a method is missing. Those of StateMachine do nothing, which is enough only for `check`."""
+    method = getattr(machine, name, None)
+    is_inherited = getattr(method, "__func__", None) is getattr(StateMachine, name)
+    return method is None or (is_inherited and name != "check")
+
+
 class CheckedMachine:
     """A StateMachine around the user's. A mistake raises StateMachineError, or QueryFailed if it is in `query`.
 
@@ -77,21 +95,47 @@ class CheckedMachine:
 
     def __init__(self, machine: StateMachine) -> None:
         """Raises TypeError if `machine` can't execute any command."""
-        if isinstance(machine, type):
+        if isinstance(machine, type) and _needs_an_object(machine):
             raise TypeError(f"state_machine must be an object, not a class; pass {machine.__name__}()")
         self._machine = machine
-        self._class = type(machine).__name__
-        # A subclass of StateMachine inherits methods that do nothing. That is fine for `check`, but for no other.
-        self._missing = [name for name in METHODS if not hasattr(machine, name)] + [
-            name for name in METHODS[:-1] if getattr(type(machine), name, None) is getattr(StateMachine, name)
-        ]
+        self._class = machine.__name__ if isinstance(machine, type) else type(machine).__name__
+        self._missing = [name for name in METHODS if _lacks(machine, name)]
         if "apply" in self._missing:
             raise TypeError(f"state_machine must have the methods {', '.join(METHODS)}; {self._class} has no apply")
+        self._has_snapshots = False
+        self._has_warned = bool(self.warnings())
 
     def warnings(self) -> list[str]:
         """Return a line if a method for snapshots is missing. The server would otherwise find out only much later."""
         missing = " or ".join(name for name in METHODS[2:] if name in self._missing)
         return [f"{self._class} has no {missing}, so this server will stop when a snapshot needs it"] if missing else []
+
+    def _can_replace_the_log(self, server: str) -> bool:
+        """Return whether a snapshot would bring the state back. If not, warn once.
+
+        A program with a small log never needed snapshots, so its methods for them may be missing, or be stubs.
+        """
+        if not self._has_snapshots:
+            problem = self._problem_with_snapshots()
+            self._has_snapshots = problem is None
+            if problem is not None and not self._has_warned:
+                self._has_warned = True
+                logger.warning("%s keeps its long log, and takes no snapshot yet: %s", server, problem)
+        return self._has_snapshots
+
+    def _problem_with_snapshots(self) -> Optional[str]:
+        if self.warnings():
+            return self.warnings()[0]
+        try:
+            records = self._call_capture()
+            is_empty = not isinstance(records, LazyRecords) and next(self._checked(records), None) is None
+        except StateMachineError as error:
+            return str(error).removeprefix(MACHINE_FAILED)
+        if is_empty:
+            return f"{self._class}.capture returns no records; if there is a state, return it"
+        if is_stub(self._machine.restore):
+            return f"{self._class}.restore does nothing with the records of `capture`"
+        return None
 
     def apply(self, command: bytes) -> bytes:
         """Execute `command`. The result is never None, which would mean an expired session."""
@@ -112,16 +156,27 @@ class CheckedMachine:
     def capture(self) -> Iterator[bytes]:
         """Return the state as it is now.
 
-        A generator, or an iterator over the live state, would show a later state by the time that the snapshot thread
-        reads it. So read all records now, unless the state machine says that they won't change.
+        The snapshot thread reads the records later, while commands are applied. An iterator over a copy can wait for
+        that. All other records are read now, or they might show a later state.
         """
+        records = self._call_capture()
+        return self._checked(records) if self._can_wait(records) else iter(list(self._checked(records)))
+
+    def _call_capture(self) -> Iterable[bytes]:
         try:
             records = self._machine.capture()
         except BaseException as error:
             raise StateMachineError(self._raised("capture", error)) from error
         if records is None or isinstance(records, (str, bytes, bytearray)):
             raise StateMachineError(self._says("capture", f"returned {reprlib.repr(records)}; return a list of bytes"))
-        return self._checked(records) if isinstance(records, LazyRecords) else iter(list(self._checked(records)))
+        return records
+
+    def _can_wait(self, records: Iterable[bytes]) -> bool:
+        if isinstance(records, LazyRecords):
+            return True
+        if inspect.isgeneratorfunction(inspect.unwrap(self._machine.capture)):
+            return False  # its body has not run yet, so it can't have made a copy
+        return isinstance(records, Iterator) and not reads_live_state(records, self._machine)
 
     def _checked(self, records: Iterable[bytes]) -> Iterator[bytes]:
         try:
@@ -138,6 +193,8 @@ class CheckedMachine:
         A `restore` that first calls `check` finds no records left, and the server would continue with an empty state.
         One that reads in batches also asks again after the end, but loses nothing. `capture` tells them apart.
         """
+        if "restore" in self._missing and self._has_state_of(records):
+            return  # a machine without state has nothing to restore
         watched = WatchedRecords(records)
         try:
             self._hand_over("restore", watched)
@@ -147,6 +204,11 @@ class CheckedMachine:
             raise
         if watched.read_again and sum(map(len, self.capture())) < watched.bytes_read:
             raise StateMachineError(self._says("restore", READS_TWICE))
+
+    def _has_state_of(self, records: Iterable[bytes]) -> bool:
+        with suppress(StateMachineError):  # an empty machine may be unable to capture itself
+            return list(records) == ([] if "capture" in self._missing else list(self.capture()))
+        return False
 
     def check(self, records: Iterable[bytes]) -> None:
         """Raise ValueError for an invalid record."""
@@ -184,6 +246,10 @@ class CheckedMachine:
         if isinstance(error, BdbQuit):  # typing `q` at a breakpoint in the method is no mistake
             raise error
         frames = [frame for frame in traceback.extract_tb(error.__traceback__) if frame.filename != __file__]
+        if isinstance(error, SystemExit) and any(
+            frame.name == "do_quit" for frame in frames
+        ):  # that is `q` from Python 3.14 on
+            raise BdbQuit from None
         own = [frame for frame in frames if frame.filename == frames[0].filename]
         where = f" ({os.path.basename(own[-1].filename)}, line {own[-1].lineno})" if own else ""
         text = " ".join("".join(traceback.format_exception_only(type(error), error)).split())

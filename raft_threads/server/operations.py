@@ -6,9 +6,10 @@ end. `Node` documents what they return and raise.
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import Callable, Optional
 
-from raft_threads import compaction, extensions, membership
+from raft_threads import compaction, extensions, membership, reads
 from raft_threads.configuration import Configuration, Members
 from raft_threads.extensions import TransferRefused
 from raft_threads.log import SnapshotMetadata
@@ -24,6 +25,8 @@ from raft_threads.server.waiting_clients import WakeUp
 PATIENCE_WITH_LEARNERS = 5.0
 # How often to check whether the operator still waits for a membership change (seconds).
 CHECK_CLIENT_EVERY = 0.2
+# For how many seconds a server may be silent before an operation counts it as down, and how often to look.
+_PATIENCE_WITH_MEMBERS, _CHECK_ANSWERS_EVERY = 2.0, 0.005
 
 
 def change_members(
@@ -34,9 +37,11 @@ def change_members(
     client_has_left: Optional[Callable[[], bool]] = None,
 ) -> Configuration:
     """Change the cluster's members (§6). Call this without the lock."""
-    state = monitor.state
+    state, deadline = monitor.state, monitor.now() + timeout
     with monitor.lock:
         monitor.refuse_unless_leader()
+        if monitor.options.check_new_majority:
+            _reject_unless_majority_answers(monitor, new_members, timeout)
         if based_on not in (None, state.configuration):
             raise NotExecuted(CHANGE_UNDER_WAY)  # this change would undo the other one
         _give_up_if_never_answered(monitor, "another change has arrived")
@@ -46,9 +51,47 @@ def change_members(
             raise NotExecuted(str(refusal)) from refusal
         waiting = monitor.waiting.change = WakeUp(monitor.runtime)
         monitor.react()
-    _wait_for_change(monitor, waiting, timeout, client_has_left)
+    _wait_for_change(monitor, waiting, deadline - monitor.now(), client_has_left)
     with monitor.lock:
         return state.configuration
+
+
+def _reject_unless_majority_answers(monitor: Monitor, new_members: Members, timeout: float) -> None:
+    """Raise NotExecuted if most of `new_members` are down. Call this with the lock held; it releases it while it waits.
+
+    A server uses C_old,new as soon as it has the entry (§6). Without a majority of C_new, nothing could be committed
+    from then on, and no leader elected, so not even the change could be undone.
+    """
+    present, new = monitor.state.configuration, Configuration(new_members)
+    if not new_members or set(present.servers) <= set(new.servers):
+        return  # new servers count only once they have caught up, so adding them can't cost the majority
+    joining = {server for server in new.servers if server not in present}
+    answering = _roll_call(monitor, lambda answering: new.is_majority(answering | joining), timeout) | joining
+    if not new.is_majority(answering):
+        down = ", ".join(server for server in new.servers if server not in answering)
+        raise NotExecuted(
+            f"the cluster has not changed: with no answer from {down}, no majority of {', '.join(new.servers)} would "
+            f"be running; first start or remove {down}"
+        )
+
+
+def _roll_call(monitor: Monitor, is_enough: Callable[[set[str]], bool], timeout: float) -> set[str]:
+    """Send heartbeats, as for a read (§8); return the servers that answer, as soon as `is_enough` accepts them.
+
+    Earlier answers don't count, because a server may have been killed a moment ago. Nor does a server that has lost
+    entries: it can't acknowledge new ones. Call this with the lock held; it releases it while it waits.
+    """
+    state, deadline = monitor.state, monitor.now() + min(timeout, _PATIENCE_WITH_MEMBERS)
+    heartbeat_round = reads.begin_read(state)
+    monitor.react()
+    while True:
+        answered = {peer for peer, newest in state.reads.answered.items() if newest >= heartbeat_round}
+        answering = (answered - monitor.lost_entries) | {state.id}
+        if is_enough(answering) or monitor.now() >= deadline:
+            return answering
+        with monitor.unlocked:
+            monitor.runtime.time.sleep(_CHECK_ANSWERS_EVERY)
+        monitor.refuse_unless_leader()
 
 
 def _wait_for_change(
@@ -96,30 +139,42 @@ def _what_learners_lack(monitor: Monitor) -> str:
 
 def transfer_leadership(monitor: Monitor, target: Optional[str], timeout: float) -> str:
     """Hand leadership over (Diss. §3.10). Call this without the lock."""
-    state = monitor.state
+    state, deadline = monitor.state, monitor.now() + timeout
     with monitor.lock:
         monitor.refuse_unless_leader()
         try:
-            chosen = extensions.begin_transfer(state, target)
+            chosen = extensions.begin_transfer(state, target or _best_follower_that_answers(monitor, timeout))
         except TransferRefused as refusal:
             raise NotExecuted(str(refusal)) from refusal
         waiting = monitor.waiting.transfer = WakeUp(monitor.runtime)
         monitor.emitter.emit(TransferBegan, target=chosen)
         monitor.react()
-    deadline = monitor.now() + timeout
-    if waiting.wait(min(timeout, monitor.timing.election_timeout_max)) is None:
+    if waiting.wait(min(deadline - monitor.now(), monitor.timing.election_timeout_max)) is None:
         with monitor.lock:
             if monitor.waiting.transfer is waiting:
                 monitor.waiting.transfer = None
                 extensions.give_up_transfer(state)
                 monitor.emitter.emit(TransferGivenUp, target=chosen)
-                raise NotExecuted(f"{chosen} did not take over in time; this server remains the leader")
+                why = f", and {chosen} does not answer" if chosen in monitor.unreachable else ""
+                raise NotExecuted(f"{chosen} did not take over in time; this server remains the leader{why}")
     leader = wait_for_next_leader(monitor, deadline)
     if leader is None:
         raise OutcomeUnknown(f"this server has stepped down for {chosen}, but knows of no new leader yet; see `status`")
     if leader == state.id or target not in (None, leader):
         raise NotExecuted(f"{chosen} did not take over; the leader is now {leader}")
     return leader
+
+
+def _best_follower_that_answers(monitor: Monitor, timeout: float) -> Optional[str]:
+    """Return the most up-to-date follower that is running, or None. Call this with the lock held, as `_roll_call`."""
+    state = monitor.state
+
+    def best_except(down: Collection[str]) -> Optional[str]:
+        followers = [server for server in state.configuration.servers if server != state.id and server not in down]
+        return max(followers, key=lambda server: state.match_index[server], default=None)
+
+    answering = _roll_call(monitor, lambda answering: best_except(monitor.unreachable) in {None, *answering}, timeout)
+    return best_except(set(state.configuration.servers) - answering)
 
 
 def wait_for_next_leader(monitor: Monitor, deadline: float) -> Optional[str]:

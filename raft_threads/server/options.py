@@ -22,7 +22,8 @@ class Options:
     election timeout (Diss. §6.2). Raises ValueError for a threshold below 1.
 
     The next two limit the size of one AppendEntries (§5.3) and of one InstallSnapshot (§7). `snapshot_entries`: also
-    compact the log at this many entries; None: see `entry_limit`.
+    compact the log at this many entries; None: see `entry_limit`. `check_new_majority`: as leader, reject a membership
+    change unless a majority of the new members answers (§6).
 
     To change one option of a RaftServer and keep its other defaults, use `dataclasses.replace(SERVER_OPTIONS, ...)`.
     """
@@ -33,6 +34,7 @@ class Options:
     max_entries_per_message: int = 4096
     max_chunk_bytes: int = MEBIBYTE // 4
     snapshot_entries: Optional[int] = None
+    check_new_majority: bool = False
 
     def __post_init__(self) -> None:
         if self.snapshot_threshold is not None and self.snapshot_threshold < 1:
@@ -49,5 +51,6 @@ class Options:
 
 # What `serve` and RaftServer use unless they are told otherwise. A server ignores candidates while it hears from a
 # leader (§6). So a leader that reaches only some servers must step down, or it could stop the cluster (Diss. §6.2).
-# `Options()` leaves that out: the paper does, and programs that choose their options rely on it.
-SERVER_OPTIONS = Options(check_quorum=True)
+# Without Pre-Vote, a server that can send but not receive would then win the others' votes again and again, and never
+# learn of it. `Options()` leaves all this out: the paper does, and programs that choose their options rely on it.
+SERVER_OPTIONS = Options(pre_vote=True, check_quorum=True, check_new_majority=True)

@@ -7,6 +7,7 @@ from collections import deque
 from typing import Any, Optional
 
 from raft_threads.log import LogEntry
+from raft_threads.server.network.call_arguments import LONGEST_TIMEOUT
 from raft_threads.server.network.client_messages import NotExecuted, SessionExpired
 from raft_threads.server.system.runtime import Runtime
 
@@ -40,6 +41,7 @@ class WakeUp:
 
     def wait(self, timeout: float) -> Optional[bytes]:
         """Return the result, or None after `timeout` seconds. Raises the exception given to `fail`."""
+        timeout = min(timeout, LONGEST_TIMEOUT)
         deadline = self._clock.monotonic() + timeout
         while not self._outcome_known.acquire(True, timeout if timeout > 0 else 0.0):
             # The lock's timeout also counts the time while this process was suspended, and our clock may not.
@@ -106,7 +108,7 @@ class WaitingCallers:
     def __init__(self) -> None:
         self.proposals = Proposals()  # §5.3
         self.reads: deque[WaitingRead] = deque()  # the oldest first (§8)
-        self.being_answered: list[WaitingRead] = []  # the reads that the state machine has now
+        self.being_answered: list[WaitingRead] = []  # the reads that wait only for the state machine
         self.change: Optional[WakeUp] = None  # of the members (§6)
         self.transfer: Optional[WakeUp] = None  # of the leadership (Diss. §3.10)
         self.next_leader: list[WakeUp] = []

@@ -96,7 +96,9 @@ def test_a_change_whose_new_server_has_never_answered_gives_way_to_the_next_one(
     assert isinstance(typo.exception(), NotExecuted) and "no answer from n3" in str(typo.exception())
 
 
-def test_a_change_whose_new_server_has_answered_stays_even_if_its_client_leaves(simulated: SimulatedRuns) -> None:
+def test_a_change_whose_new_server_has_answered_stays_even_if_its_client_leaves(
+    simulated: SimulatedRuns, our_words
+) -> None:
     """§6: One change at a time. A server that has begun to catch up may only be slow."""
     cluster = simulated(3, bootstrap=["n1"], options=Options(max_entries_per_message=1))
     cluster.elect("n1")
@@ -107,7 +109,7 @@ def test_a_change_whose_new_server_has_answered_stays_even_if_its_client_leaves(
     cluster.run_until(lambda: cluster.state("n1").match_index.get("n2"), "n2 has answered")
     cluster.isolate("n2")
     cluster.run_for(1.0)
-    with pytest.raises(NotExecuted, match="another membership change"):
+    with pytest.raises(NotExecuted, match=our_words("another membership change")):
         cluster.add("n3")
     cluster.heal()
     assert first.result().servers == ("n1", "n2")

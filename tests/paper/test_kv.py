@@ -254,3 +254,23 @@ def test_text_that_is_not_unicode_is_refused_at_the_clients_edge():
     """Ours, not the paper's: a terminal that does not use UTF-8 sends such text."""
     with pytest.raises(ValueError, match="valid Unicode"):
         state_machine.put_command("x", "\udcff")
+
+
+@pytest.mark.parametrize(
+    "extra, is_applied",
+    [
+        ("[" * 800 + "]" * 800, True),
+        ("[" * 901 + "]" * 901, False),
+        ('{"a":' * 2000 + "1" + "}" * 2000, False),
+        ('"' + '[\\"' * 2000 + '"', True),
+        ("[" + "[]," * 2000 + "1]", True),
+        ("9" * 4300, True),
+        ("9" * 4301, False),
+    ],
+    ids=["800 deep", "901 deep", "2000 deep", "brackets in text", "2000 wide", "4300 digits", "4301 digits"],
+)
+def test_whether_a_command_is_applied_does_not_depend_on_pythons_own_limits(extra: str, is_applied: bool) -> None:
+    """§2: Servers on different Pythons must get the same state."""
+    store = KeyValueStore()
+    store.apply(b'{"op":"put","key":"x","value":"1","extra":%s}' % extra.encode())
+    assert store.items == ({"x": "1"} if is_applied else {})

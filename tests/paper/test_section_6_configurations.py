@@ -119,13 +119,13 @@ def test_during_a_change_a_server_is_reached_where_the_new_configuration_says():
     assert addresses == {"n1": "c:3", "n2": "b:2"}
 
 
-def test_a_blank_configuration_decides_nothing():
+def test_a_blank_configuration_decides_nothing(our_words):
     """Ours, not the paper's: a server that waits to be added cannot elect a leader, not even itself."""
     is_majority = BLANK.is_majority({"n1"})
 
     assert not is_majority
     assert BLANK.servers == ()
-    with pytest.raises(ValueError, match="no server decides"):
+    with pytest.raises(ValueError, match=our_words("no server decides")):
         BLANK.reached_by_majority({"n1": 5})
 
 

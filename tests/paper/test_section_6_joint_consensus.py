@@ -139,12 +139,12 @@ def test_a_leader_that_is_not_in_c_new_does_not_count_itself(stored, commit_inde
 # Not in the paper: one change at a time, and what a change is
 
 
-def test_a_change_is_refused_while_the_servers_of_another_one_catch_up():
+def test_a_change_is_refused_while_the_servers_of_another_one_catch_up(our_words):
     """Ours, not the paper's: the leader makes one change at a time. After it gives up, it may begin another."""
     n1 = leader(1)
 
     membership.begin_change(n1, WITH_N4, now=0.0)
-    with pytest.raises(membership.ChangeRefused, match="in progress"):
+    with pytest.raises(membership.ChangeRefused, match=our_words("in progress")):
         membership.begin_change(n1, WITH_N5, now=0.0)
 
     membership.give_up_change(n1)
@@ -191,11 +191,11 @@ def test_a_change_of_an_address_alone_is_a_change():
         (tuple(Member(f"n{number}") for number in range(1001)), "servers"),
     ],
 )
-def test_a_change_that_makes_no_cluster_or_no_change_is_refused(new_members, reason):
+def test_a_change_that_makes_no_cluster_or_no_change_is_refused(new_members, reason, our_words):
     """Ours, not the paper's: the leader appends no entry that the other servers could not read."""
     n1 = leader(1)
 
-    with pytest.raises(membership.ChangeRefused, match=reason):
+    with pytest.raises(membership.ChangeRefused, match=our_words(reason)):
         membership.begin_change(n1, new_members, now=0.0)
 
     assert n1.catch_up is None

@@ -284,13 +284,13 @@ def test_a_snapshot_has_the_sessions_of_the_moment_when_it_was_taken():
     + [[b'state ["x","1"]', b"session 1 1"], [b'state ["x","1"]', b'reply ["y","2"]']]
     + [[b"session %s 1" % (b"9" * 5000)]],
 )
-def test_records_that_make_no_sense_are_refused_and_nothing_changes(records):
+def test_records_that_make_no_sense_are_refused_and_nothing_changes(records, our_words):
     """F13.8: The server keeps its state unless it can replace all of it."""
     sessions = sessions_of(KeyValueStore(), 1)
 
-    with pytest.raises(ValueError, match="^not a record of the"):
+    with pytest.raises(ValueError, match=our_words("^not a record of the")):
         sessions.restore(records)
-    with pytest.raises(ValueError, match="^not a record of the"):
+    with pytest.raises(ValueError, match=our_words("^not a record of the")):
         sessions.check(records)
 
     assert list(sessions.capture()) == [b"session 1 1"]
@@ -328,9 +328,9 @@ def test_a_body_that_makes_no_sense_changes_nothing(body):
 
 
 @pytest.mark.parametrize("sequence, first_unanswered", [(0, 0), (1, 0), (1, 2), (-1, -1)])
-def test_a_client_cannot_number_its_commands_in_a_way_that_makes_no_sense(sequence, first_unanswered):
+def test_a_client_cannot_number_its_commands_in_a_way_that_makes_no_sense(sequence, first_unanswered, our_words):
     """Ours, not the paper's: a client has no answer to the command that it sends."""
-    with pytest.raises(ValueError, match="without an answer"):
+    with pytest.raises(ValueError, match=our_words("without an answer")):
         session_command(1, sequence, first_unanswered, b"")
 
 

@@ -62,6 +62,7 @@ def test_a_wrong_apply_runs_once_and_stops_the_server_with_one_line(tmp_path, ca
     assert applied == [b"count"]
     (complaint,) = complaints(caplog)
     assert complaint.startswith("n1 must stop: ") and f"Mine.apply {words}" in complaint and "\n" not in complaint
+    assert complaint.endswith(f"[log entry {server.node.state.log.last_index}]")
     with serving(tmp_path) as (server, client):
         assert client.query(b"total") == b"1", "the mended state machine gets the command from the log"
 
@@ -110,7 +111,11 @@ def yielding(self):
     yield str(self.total).encode()
 
 
-@pytest.mark.parametrize("capture", [yielding, lambda self: map(lambda it: b"%d" % it.total, [self])])
+@pytest.mark.parametrize(
+    "capture",
+    [yielding, lambda self: map(lambda it: b"%d" % it.total, [self]), lambda self: yielding(self)],
+    ids=["a generator function", "a map", "another method's generator"],
+)
 def test_a_snapshot_holds_the_state_at_the_time_of_capture(tmp_path, capture):
     """§7: If it held a later one, a restart would apply the entries in between a second time."""
     with serving(tmp_path, counter_with(capture=capture)) as (server, client):
@@ -270,6 +275,24 @@ def test_leaving_the_debugger_in_a_method_ends_the_run_and_is_not_taken_for_a_mi
     machine = CheckedMachine(counter_with(**{method: raises(BdbQuit())}))
     with pytest.raises(BdbQuit):
         getattr(machine, method)(b"")
+
+
+def test_leaving_the_debugger_stops_the_server_without_a_word_in_the_log(tmp_path, caplog):
+    with serving(tmp_path, counter_with(apply=raises(BdbQuit()))) as (server, client):
+        with pytest.raises(OutcomeUnknown, match="the debugger has ended it"):
+            client.execute(b"count")
+    assert complaints(caplog) == []
+
+
+def test_a_snapshot_that_check_keeps_rejecting_is_logged_once(tmp_path, caplog):
+    data = b"".join(snapshot_lines(SnapshotMetadata(5, 1, Configuration.of(["n1", "n2"])), [b"state x"]))
+    with RaftServer("n1", free_addresses("n1", "n2"), tmp_path, Counter(), timing=Timing(3000, 3600)) as server:
+        for _ in range(3):
+            assert server.node._handlers.handle("n2", InstallSnapshot(1, "n2", 5, 1, 0, data, True)).bytes_stored == 0
+            with pytest.raises(RequestRefused):
+                server.node._handlers.handle("n2", InstallSnapshot(2**62, "n2", 5, 1, 0, data, True))
+    snapshot, message = complaints(caplog)
+    assert "Counter.check" in snapshot and "impossibly far ahead" in message
 
 
 # No thread ends unnoticed

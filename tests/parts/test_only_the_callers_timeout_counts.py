@@ -34,8 +34,8 @@ def test_a_slow_method_is_waited_for_as_long_as_the_server_says_that_it_works(tm
     slow = counter_with(**{method: lambda self, request: calls.append(request) or (finish.wait(PATIENCE) and b"done")})
     ask = leader_requests._is_working
 
-    def ask_patiently(connect, runtime, address, timeout):
-        answers.append(ask(connect, runtime, address, PATIENCE))
+    def ask_patiently(connect, runtime, address, request, timeout):
+        answers.append(ask(connect, runtime, address, request, PATIENCE))
         if answers.count(True) == 5:
             finish.set()
         return True

@@ -4,17 +4,23 @@ import copy
 import dataclasses
 import math
 import os
+import socket
+import sys
 import threading
 import weakref
 from contextlib import suppress
 from pathlib import Path
 
 import pytest
-from own_programs import Counter, counter_with, new_server, serving
+from doubles import Gate
+from own_programs import ALONE, Counter, counter_with, failure_of, new_server, serving
+from processes import run_code
 from raw_sockets import PATIENCE, free_addresses
 
 import raft_threads
 from raft_threads import Client, OutcomeUnknown, RaftServer
+from raft_threads.server.network.client_messages import Hello
+from raft_threads.server.network.connection import connect
 from raft_threads.server.options import Options
 
 
@@ -130,8 +136,8 @@ def test_commands_may_come_from_a_generator(tmp_path):
 
 
 def test_one_option_can_change_while_the_others_keep_the_servers_defaults(tmp_path):
-    with serving(tmp_path, options=dataclasses.replace(raft_threads.SERVER_OPTIONS, pre_vote=True)) as (server, _):
-        assert server.node.monitor.options == Options(pre_vote=True, check_quorum=True)
+    with serving(tmp_path, options=dataclasses.replace(raft_threads.SERVER_OPTIONS, pre_vote=False)) as (server, _):
+        assert server.node.monitor.options == Options(check_quorum=True, check_new_majority=True)
     assert not Options(pre_vote=True).check_quorum, "as in every release"
 
 
@@ -180,19 +186,159 @@ def test_ctrl_c_while_a_thread_starts_leaves_nothing_running(tmp_path, monkeypat
         server.stop()
 
 
-def test_after_ctrl_c_during_stop_the_server_still_stops(tmp_path):
+CTRL_C_DURING_A_SNAPSHOT = """
+import signal, sys, threading
+sys.path.insert(0, "tests/helpers")
+from own_programs import new_server, serving
+from raft_threads.server.storage.interface import StorageError
+signal.signal(signal.SIGINT, signal.default_int_handler)
+writing, go_on = threading.Event(), threading.Event()
+with serving(sys.argv[1]) as (server, client):
+    client.execute(b"count")
+    storage = server.node.monitor.storage
+    write, (thread,) = storage.write_snapshot, (each for each in threading.enumerate() if each.name == "n1/snapshot")
+    storage.write_snapshot = lambda *snapshot: (writing.set(), go_on.wait(), write(*snapshot))
+    def join(join=thread.join):
+        threading.Timer(0.02, signal.pthread_kill, [threading.main_thread().ident, signal.SIGINT]).start()
+        del thread.join
+        join()
+    thread.join = join
+    try:
+        server.node.take_snapshot(0)
+    except Exception:
+        writing.wait()
+    try:
+        server.stop()
+    except KeyboardInterrupt:
+        for each in threading.enumerate():
+            if each.name == "n1/stop":
+                each.join(0.1)
+        try:
+            new_server(sys.argv[1]).stop()
+        except StorageError as error:
+            print(error)
+    go_on.set()
+with serving(sys.argv[1]) as (server, client):
+    print(client.query(b"total"))
+"""
+
+
+@pytest.mark.skipif(sys.platform == "win32", reason="Windows can't send a signal to a thread")
+def test_after_ctrl_c_during_stop_the_directory_stays_locked_until_the_snapshot_is_written(tmp_path):
+    done = run_code(CTRL_C_DURING_A_SNAPSHOT, str(tmp_path))
+    assert done.stdout.splitlines() == [f"data directory {tmp_path} is in use by another server; stop it first", "b'1'"]
+
+
+def test_stop_need_not_wait_for_a_state_machine_that_waits_for_the_caller(tmp_path):
+    """A signal handler may have interrupted `logging`, whose lock `apply` needs."""
+    gate = Gate()
+    with serving(tmp_path, counter_with(apply=lambda self, command: gate.pass_through() or b"")) as (server, client):
+        client.query(b"total")
+        gate.close()
+        server.node.submit(b"count")
+        gate.wait_until_held()
+        try:
+            server.stop(wait=False)
+        finally:
+            gate.open()
+        assert all_threads_end() and server.node.monitor.stopping and server.node.failure is None
+
+
+def test_a_connection_that_is_closed_while_its_thread_looks_at_it_is_just_not_open(tmp_path):
+    with serving(tmp_path) as (server, _):
+        connection = connect(Hello("raft"), None, server.cluster["n1"], PATIENCE)
+        connection._has_news = connection.close  # as `stop` does at this moment
+        assert not connection.is_open()
+
+
+def test_every_call_of_a_node_can_wait_as_long_as_it_takes(tmp_path):
+    gate = Gate()
+    with serving(tmp_path, counter_with(apply=lambda self, command: gate.pass_through() or b"1")) as (server, client):
+        client.execute(b"count")
+        assert server.node.take_snapshot(math.inf).last_included_index > 0
+        assert server.node.result_of(server.node.submit(b"count"), math.inf) == b"1"
+
+
+def test_a_connection_without_an_address_is_dropped_and_the_server_goes_on(tmp_path, monkeypatch):
+    """On macOS, `accept` returns none if the other side has reset the connection."""
+    accept, addresses = socket.socket.accept, iter([None])
+
+    def accept_the_first_without_an_address(port):
+        connection, address = accept(port)
+        return connection, next(addresses, address)
+
+    monkeypatch.setattr(socket.socket, "accept", accept_the_first_without_an_address)
+    with serving(tmp_path) as (server, client):
+        assert client.execute(b"count") == b"1" and server.node.failure is None
+
+
+def test_a_server_stops_and_says_why_if_python_starts_no_more_threads(tmp_path, monkeypatch, caplog):
+    """Python 3.12.0 to 3.12.2 start none once the main thread has ended."""
+
+    def start(thread):
+        raise RuntimeError("can't create new thread at interpreter shutdown")
+
     with serving(tmp_path) as (server, client):
         client.execute(b"count")
-        transport = server.node.monitor.transport
+        with monkeypatch.context() as ending:
+            ending.setattr(threading.Thread, "start", start)
+            with socket.create_connection(server.cluster["n1"], PATIENCE), server.node.monitor.lock:
+                server.node.monitor.stopping_began.wait(PATIENCE)
+        assert "keep the main thread running" in str(failure_of(server.node))
+        assert all_threads_end(), "or the process would never end"
+    assert len(caplog.records) == 1 and not caplog.records[0].exc_info
 
-        def interrupted():
-            del transport.close
-            raise KeyboardInterrupt
 
-        transport.close = interrupted
-        with pytest.raises(KeyboardInterrupt):
-            server.stop()
-        assert all_threads_end()
+@pytest.mark.skipif(not hasattr(os, "fork"), reason="this system can't fork")
+def test_after_a_fork_in_c_the_childs_stop_leaves_the_parents_port_alone(tmp_path):
+    program = """
+import ctypes, os, signal, sys
+sys.path.insert(0, "tests/helpers")
+from own_programs import Client, serving
+with serving(sys.argv[1]) as (server, client):
+    client.execute(b"count")
+    with server.node.monitor.lock:
+        child = ctypes.PyDLL(None).fork()
+    if child == 0:
+        signal.alarm(5)
+        server.stop()
+        os._exit(0)
+    with Client(server.cluster, timeout=20) as later:
+        print(os.waitpid(child, 0)[1], later.execute(b"count"))
+"""
+    assert run_code(program, str(tmp_path)).stdout == "0 b'2'\n"
+
+
+@pytest.mark.parametrize("kind", [Client, RaftServer])
+def test_a_subclass_may_be_a_dataclass_whose_objects_are_equal(tmp_path, kind):
+    @dataclasses.dataclass(init=False)
+    class Mine(kind):
+        pass
+
+    cluster = free_addresses("n1")
+    make_server, make_client = (Mine, Client) if kind is RaftServer else (RaftServer, Mine)
+    with (
+        make_server("n1", cluster, tmp_path, Counter(), timing=ALONE),
+        make_client(cluster, timeout=PATIENCE) as client,
+    ):
+        assert client.execute(b"count") == b"1"
+
+
+def test_a_copy_of_a_client_works_beside_the_original(tmp_path):
+    with serving(tmp_path) as (server, client):
+        clients = [client, copy.copy(client), client]
+        assert [each.execute(b"count") for each in clients] == [b"1", b"2", b"3"]
+
+
+def test_a_subclass_of_client_may_say_how_it_is_copied():
+    class Mine(Client):
+        def __getstate__(self):
+            return {"n1": ("127.0.0.1", 1)}
+
+        def __setstate__(self, cluster):
+            self.__init__(cluster)
+
+    assert isinstance(copy.deepcopy(Mine(free_addresses("n1"))), Mine)
 
 
 def test_the_state_machine_may_stop_its_own_server(tmp_path):

@@ -25,7 +25,13 @@ def processes(show: Show) -> None:
     timeouts = f"{show.timing.election_timeout_min * 1000:g}-{show.timing.election_timeout_max * 1000:g}"
     cluster = show.cleanup.enter_context(
         ProcessCluster(
-            show.names, "--election-timeout", timeouts, first_port=show.first_port, say=stage.aside, hear=hear
+            show.names,
+            "--no-pre-vote",
+            "--election-timeout",
+            timeouts,
+            first_port=show.first_port,
+            say=stage.aside,
+            hear=hear,
         )
     )
     for server, process in cluster.running.items():

@@ -7,7 +7,6 @@ self._lock` into the scheduler. So a simulation replaces some of pdb's methods w
 
 from __future__ import annotations
 
-import logging
 import sys
 import threading
 from collections.abc import Iterator, Mapping
@@ -18,7 +17,6 @@ from typing import Any, Callable, Optional
 
 from raft_threads.learn.simulation.debuggers import OpenPrompts, debugger_behind
 from raft_threads.learn.simulation.scheduler import SECOND, Scheduler
-from raft_threads.server import monitor
 
 # Modules that `step` and `where` leave out. Of the simulation itself, they only show the commands for scenarios.
 _MACHINERY = "raft_threads.learn.simulation."
@@ -60,7 +58,6 @@ def pdb_knows_threads(scheduler: Scheduler) -> Iterator[None]:
         debugger.steps_through_machinery = False
         trace_instead_of_monitoring(debugger)
     with ExitStack() as replacements:
-        replacements.enter_context(leaving_is_no_failure(bdb.BdbQuit))
         for make in (set_trace, _set_stopinfo, stop_here, get_stack):
             replacements.enter_context(replaced(bdb.Bdb, make.__name__, make))
         replacements.enter_context(replaced(pdb.Pdb, "interaction", announcing(scheduler)))
@@ -98,21 +95,6 @@ def stop_at_breakpoints(debugger: Any, places: Mapping[tuple[str, int], object])
     debugger.botframe = sys._getframe()
     debugger.set_continue()
     sys.settrace(debugger.trace_dispatch)
-
-
-@contextmanager
-def leaving_is_no_failure(left: type[Exception]) -> Iterator[None]:
-    """Don't let a node log a failure when the user leaves the debugger, which raises `left` in the node's thread."""
-
-    def is_failure(record: logging.LogRecord) -> bool:
-        return record.exc_info is None or record.exc_info[0] is not left
-
-    log = logging.getLogger(monitor.__name__)
-    log.addFilter(is_failure)
-    try:
-        yield
-    finally:
-        log.removeFilter(is_failure)
 
 
 @contextmanager

@@ -12,11 +12,12 @@ from functools import partial
 from typing import Any, Callable, NoReturn, Optional
 
 from raft_threads import state_machine
-from raft_threads.server.client.leader_requests import CONNECT_TIMEOUT, GRACE, Deadline, LeaderRequests, Repeating
+from raft_threads.server.client._cluster_status import ClusterStatus
+from raft_threads.server.client.leader_requests import GRACE, Deadline, LeaderRequests, Repeating
 from raft_threads.server.client.one_cluster import OneCluster
-from raft_threads.server.client.server_reports import ServerReport, ask_all_servers, ask_server
+from raft_threads.server.client.server_reports import ServerReport, ask_server
 from raft_threads.server.client.session import ClientSession
-from raft_threads.server.network.addresses import Address, parse_cluster, refuse_unreachable
+from raft_threads.server.network.addresses import Address
 from raft_threads.server.network.call_arguments import check_key, checked_bytes, checked_servers, checked_timeout
 from raft_threads.server.network.client_messages import (
     LONGEST_REQUEST_TIMEOUT,
@@ -118,7 +119,14 @@ class Client:
     def __exit__(self, *exception: object) -> None:
         self.close()
 
-    def __reduce__(self) -> NoReturn:
+    def __copy__(self) -> Client:
+        """Return a client with the same session and connections, which threads can share anyway."""
+        copy = object.__new__(type(self))
+        vars(copy).update(vars(self))
+        keep_from_children(copy)
+        return copy
+
+    def __getstate__(self) -> NoReturn:
         """Say what to do when `multiprocessing` tries to send this client to a worker."""
         raise TypeError("a Client can't be sent to another process; send the cluster, and make a Client there")
 
@@ -209,25 +217,13 @@ class Client:
     def status(self) -> list[ServerReport]:
         """Return the status of every server.
 
-        The leader knows which servers the cluster has (§6). Without a leader, ask the servers that this client was made
-        with.
+        The leader knows which servers the cluster has, and where (§6). Without a leader, ask the servers that this
+        client was made with.
         """
-        timeout = min(CONNECT_TIMEOUT, self._timeout)
-        reports = ask_all_servers(self._cluster, self._connect, timeout, self._runtime)
-        if not any(report.status and report.status.leader for report in reports):
-            return reports
-        try:
-            reply = self._leader.ask(
-                MembersReply, lambda patience: MembersRequest(), Deadline(timeout, self._runtime), Repeating.HARMLESS
-            )
-            present = parse_cluster(",".join(dict.fromkeys([*reply.members, *(reply.new_members or ())])))
-            refuse_unreachable({name: present[name] for name in present.keys() - self._cluster.keys()})
-        except (NoResult, ValueError):  # there is no leader, or its servers have no addresses
-            return reports
-        if present.keys() == self._cluster.keys():
-            return reports
-        known = {name: self._cluster.get(name, address) for name, address in present.items()}
-        return ask_all_servers(known, self._connect, timeout, self._runtime)
+        return self._status_and_notes()[0]
+
+    def _status_and_notes(self) -> tuple[list[ServerReport], list[str]]:
+        return ClusterStatus(self._cluster, self._connect, self._timeout, self._runtime).collect()
 
     def members(self) -> MembersReply:
         """Return the cluster's members, as the leader knows them (§6)."""

@@ -37,7 +37,7 @@ from raft_threads.server.network.connection import (
     Patience,
 )
 from raft_threads.server.network.transport import REFUSED_US
-from raft_threads.server.network.wire import Message
+from raft_threads.server.network.wire import Message, _checksum_of
 from raft_threads.server.system.runtime import Runtime
 
 # After how many seconds to try another server: if one does not accept the connection; and if it neither answers nor
@@ -165,10 +165,12 @@ class LeaderRequests:
             raise _NoAnswer(Outcome.NOT_LEADER, str(error), final=isinstance(error, OtherCluster)) from error
         patience = max(0.01, min(deadline.remaining(), LONGEST_REQUEST_TIMEOUT))
         silence = patience if repeating is Repeating.WRONG else min(patience, stretch * ATTEMPT_TIMEOUT)
+        request = make(patience)
         # Not a method: with that cycle of references, a client that is dropped would keep its connections open.
-        connection.patience = Patience(patience + GRACE, partial(_is_working, self._connect, self._runtime, address))
+        is_working = partial(_is_working, self._connect, self._runtime, address, request)
+        connection.patience = Patience(patience + GRACE, is_working)
         try:
-            answer = connection.exchange(make(patience), silence + GRACE)
+            answer = connection.exchange(request, silence + GRACE)
         except ConnectionLost as error:
             self._connections.did_not_lead(address, connection)
             raise _NoAnswer(Outcome.UNKNOWN, f"the server stopped answering: {error}") from error
@@ -191,11 +193,14 @@ class LeaderRequests:
             return _NoAnswer(Outcome.FAILED, answer.message, final=True)
         if isinstance(answer, Refusal):
             final = answer.outcome is Outcome.UNKNOWN and answer.message.startswith(MACHINE_FAILED)
-            return _NoAnswer(answer.outcome, answer.message, self._hint_in(answer), final)
+            return _NoAnswer(answer.outcome, answer.message, self._hint_in(answer, address), final)
         return _NoAnswer(Outcome.UNKNOWN, "the server sent an unexpected answer")
 
-    def _hint_in(self, refusal: Refusal) -> Optional[Address]:
-        """Return the leader's address: the one that this client knows, or that in `refusal` for a new server (§6)."""
+    def _hint_in(self, refusal: Refusal, sender: Address) -> Optional[Address]:
+        """Return the leader's address: the one that this client knows, or that in `refusal` for a new server (§6).
+
+        If the one that this client knows is the `sender` of the rejection, then the client's list is wrong.
+        """
         told: Optional[Address] = None
         try:
             if refusal.leader_address is not None:
@@ -205,15 +210,22 @@ class LeaderRequests:
                     told = address
         except ValueError:
             pass  # ignore an invalid hint
-        return self._cluster.get(refusal.leader_id or "", told)
+        listed = self._cluster.get(refusal.leader_id or "")
+        return told if listed in (None, sender) else listed
 
 
-def _is_working(connect: Connect, runtime: Runtime, address: Address, timeout: float) -> bool:
-    """Ask whether a server is still working on a request. Otherwise a slow query would look like a dead server."""
+def _is_working(connect: Connect, runtime: Runtime, address: Address, request: Message, timeout: float) -> bool:
+    """Ask whether a server is still working on `request`. Otherwise a slow query would look like a dead server."""
     deadline = Deadline(timeout, runtime)
+
+    def ask(question: ProgressRequest) -> Message:
+        with closing(connect(address, max(0.01, deadline.remaining()))) as connection:
+            return connection.exchange(question, max(0.01, deadline.remaining()))
+
     try:
-        with closing(connect(address, timeout)) as connection:
-            answer = connection.exchange(ProgressRequest(), max(0.01, deadline.remaining()))
+        answer = ask(ProgressRequest(_checksum_of(request)))
+        if isinstance(answer, ErrorReply):  # release 0.4.0 rejects the checksum
+            answer = ask(ProgressRequest())
     except (CannotConnect, ConnectionLost):
         return False
     return isinstance(answer, Progress) and answer.working

@@ -53,11 +53,11 @@ class OneCluster:
         with self._lock:
             if self._first is None:
                 mistakes = other_clusters([found, *self._unknown_to(welcome, address, deadline)])
-            else:
-                mistakes = other_clusters([self._first, found])
-            if mistakes:
-                raise OtherCluster(mistakes[0])
-            self._first = self._first or found
+                if mistakes:
+                    raise OtherCluster(mistakes[0])
+                self._first = found
+            elif found.cluster_id != self._first.cluster_id:
+                raise OtherCluster(_outlived(self._first, found))
 
     def _unknown_to(self, welcome: Welcome, address: Address, deadline: Deadline) -> Sequence[ServerReport]:
         """Ask the servers in the client's list that are not members of the cluster. Usually there are none.
@@ -77,9 +77,17 @@ def other_clusters(reports: Sequence[ServerReport]) -> list[str]:
     return [_mistake(known[0], report) for report in known if report.cluster_id != known[0].cluster_id]
 
 
-def _mistake(first: ServerReport, other: ServerReport) -> str:
-    if (first.id, first.address) == (other.id, other.address):
+def _outlived(first: ServerReport, found: ServerReport) -> str:
+    """Return what to do if the client meets another cluster later. Most likely, all servers were wiped since."""
+    if (first.id, first.address) == (found.id, found.address):
         return f"{first.id} at {first.address} has lost its data and begun another cluster; make a new client to use it"
+    return (
+        f"{found.id} at {found.address} belongs to another cluster than {first.id} at {first.address} did; "
+        "make a new client to use it, and see with `status` whether all servers belong to one cluster"
+    )
+
+
+def _mistake(first: ServerReport, other: ServerReport) -> str:
     return (
         f"{other.id} at {other.address} belongs to another cluster than {first.id} at {first.address}; "
         f"{ONE_CLUSTER_ADVICE}"

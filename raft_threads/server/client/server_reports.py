@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from contextlib import suppress
 from typing import Any, NamedTuple, Optional
 
 from raft_threads.server.client.leader_requests import CONNECT_TIMEOUT, Deadline
@@ -35,20 +34,32 @@ def ask_all_servers(
     cluster: Mapping[str, Address], connect: Connect, timeout: float, runtime: Runtime = Runtime()
 ) -> list[ServerReport]:
     """Return the status of every server in `cluster`. Wait at most `timeout` seconds."""
+    return list(_ask_each(cluster, connect, timeout, runtime)[0].values())
+
+
+def _ask_each(
+    cluster: Mapping[str, Address], connect: Connect, timeout: float, runtime: Runtime
+) -> tuple[dict[str, ServerReport], dict[str, str]]:
+    """Return the reports by server, and why a server gave no status although something listens at its address."""
     reports = {name: ServerReport(name, str(address), None) for name, address in cluster.items()}
+    problems: dict[str, str] = {}
 
     def ask(name: str) -> None:
-        with suppress(CannotConnect, ConnectionLost):
-            welcome, answer = ask_stranger(cluster[name], connect, StatusRequest(), timeout, runtime)
-            if isinstance(answer, ServerStatus):
-                reports[name] = reports[name]._replace(status=answer, cluster_id=welcome and welcome.cluster_id)
+        try:
+            welcome, answer = _ask_within(timeout, cluster[name], connect, StatusRequest(), timeout, runtime)
+        except (CannotConnect, ConnectionLost) as error:
+            if not isinstance(error.__cause__, ConnectionRefusedError):
+                problems[name] = str(error)
+            return
+        if isinstance(answer, ServerStatus):
+            reports[name] = reports[name]._replace(status=answer, cluster_id=welcome and welcome.cluster_id)
 
     threads = [runtime.threading.Thread(target=ask, name=f"status-of-{name}", args=(name,)) for name in cluster]
     for thread in threads:
         thread.start()
     for thread in threads:
         thread.join()
-    return list(reports.values())
+    return reports, problems
 
 
 def ask_server(
@@ -62,9 +73,15 @@ def ask_stranger(
     address: Address, connect: Connect, request: Message, timeout: float, runtime: Runtime
 ) -> tuple[Optional[Welcome], Message]:
     """Return a server's Welcome, and its answer to `request`. Raises CannotConnect and ConnectionLost."""
+    return _ask_within(min(timeout / 2, CONNECT_TIMEOUT), address, connect, request, timeout, runtime)
+
+
+def _ask_within(
+    connect_timeout: float, address: Address, connect: Connect, request: Message, timeout: float, runtime: Runtime
+) -> tuple[Optional[Welcome], Message]:
     deadline = Deadline(timeout, runtime)
-    connection = connect(address, min(timeout / 2, CONNECT_TIMEOUT))
+    connection = connect(address, connect_timeout)
     try:
-        return connection.welcome, connection.exchange(request, deadline.remaining())
+        return connection.welcome, connection.exchange(request, max(0.001, deadline.remaining()))
     finally:
         connection.close()

@@ -25,23 +25,25 @@ class ClientSession:
         self._opening = runtime.threading.Lock()
         self._client_id: Optional[int] = None
 
-    def client_id(self, register: Callable[[], int], deadline: Deadline) -> int:
+    def client_id(self, register: Callable[[], int], deadline: Optional[Deadline] = None) -> int:
         """Return the session's id. If there is no session, call `register` to open one. May raise NotExecuted."""
         with self._alone(deadline):
             if self._client_id is None:
                 self._client_id = register()
             return self._client_id
 
-    def expired(self, client_id: int, deadline: Deadline) -> None:
+    def expired(self, client_id: int, deadline: Optional[Deadline] = None) -> None:
         """Note that the session `client_id` has expired. The next command needs a new one. May raise NotExecuted."""
         with self._alone(deadline):
             if self._client_id == client_id:
                 self._client_id = None
 
     @contextmanager
-    def _alone(self, deadline: Deadline) -> Iterator[None]:
+    def _alone(self, deadline: Optional[Deadline]) -> Iterator[None]:
         """Hold `_opening`, or raise NotExecuted at `deadline`: while no server answers, others may keep taking it."""
-        if not self._opening.acquire(timeout=max(0.01, deadline.remaining())):
+        if deadline is None:
+            self._opening.acquire()
+        elif not self._opening.acquire(timeout=max(0.01, deadline.remaining())):
             raise NotExecuted(
                 f"no leader answered within {deadline.timeout:g} s, while another thread tried to open the session"
             )

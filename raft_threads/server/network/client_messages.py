@@ -83,11 +83,16 @@ class CommandResult(NamedTuple):
 
 
 class ProgressRequest(NamedTuple):
-    """Asks, on a second connection, whether it is worth waiting for an answer that takes long."""
+    """Asks, on a second connection, whether it is worth waiting for an answer that takes long.
+
+    `checksum` says which request is meant. Without it, any client's request counts.
+    """
+
+    checksum: Optional[int] = None
 
 
 class Progress(NamedTuple):
-    """Whether this server has had a client's request for a while, and can expect to complete it."""
+    """Whether this server has had the client's request for a while, and can expect to complete it."""
 
     working: bool
 

@@ -1,11 +1,13 @@
-"""Tells the thread that answers a request whether the client still waits for the answer."""
+"""While a request takes long: whether its client still waits for the answer, and whether the server still has it."""
 
 from __future__ import annotations
 
 import socket
 from contextvars import ContextVar
+from functools import cached_property
 from typing import Callable, Optional
 
+from raft_threads.server.network.wire import Message, _checksum_of
 from raft_threads.server.system.platforms import watch_input
 
 # Each connection has a thread of its own, and so its own value here. It is None where a request came without a socket.
@@ -19,3 +21,14 @@ def has_ended(connection: socket.socket) -> bool:
         return bool(watch_input(connection)()) and not socket.socket.recv(connection, 1, socket.MSG_PEEK)
     except OSError:
         return True
+
+
+class _RequestInProgress:
+    """A request that the server is working on. Few take so long that a client asks for their checksum."""
+
+    def __init__(self, request: Message) -> None:
+        self._request = request
+
+    @cached_property
+    def checksum(self) -> int:
+        return _checksum_of(self._request)

@@ -99,6 +99,19 @@ class Directory:
             raise StorageError(f"{path} is not a regular file; use another --data-dir")
         return path.exists()
 
+    def _first_missing(self, names: Iterable[str]) -> Optional[Path]:
+        """Return the directory if it is gone, or another one has its name; else the first of `names` that is gone."""
+        for path in (self.path, *(self.path / name for name in names)):
+            try:
+                found = path.stat()
+            except (FileNotFoundError, NotADirectoryError):
+                return path
+            except OSError:  # it may still be there, and a write will tell
+                continue
+            if path == self.path and self._lock is not None and not self._lock._is_on(found):
+                return path
+        return None
+
     def read(self, name: str) -> BinaryIO:
         """Open the file `name` to read it. What is read stays the same when another file gets that name."""
         return open_unchanging(self / name)

@@ -21,7 +21,13 @@ from raft_threads.entry_format import BadLine
 from raft_threads.log import SnapshotMetadata
 from raft_threads.server.storage.durable_files import Directory, reason, sync_file
 from raft_threads.server.storage.earlier_releases import add_first_line
-from raft_threads.server.storage.interface import CheckRecords, ClusterIdentity, SavedState, StorageError
+from raft_threads.server.storage.interface import (
+    RESTORE_OR_REJOIN,
+    CheckRecords,
+    ClusterIdentity,
+    SavedState,
+    StorageError,
+)
 from raft_threads.server.storage.log_file import NEW_LOG, LogFile
 from raft_threads.server.storage.snapshot_files import SnapshotFile, SnapshotFiles
 from raft_threads.server.storage.state_format import (
@@ -167,6 +173,12 @@ class FileStorage:
         self._log.close()
         self._snapshots.close()
         self._directory.release()
+
+    def _check_that_files_exist(self) -> None:
+        """Raise StorageError if the directory or a file in it was deleted. Other methods may run at the same time."""
+        missing = self._directory._first_missing(("server", "term_and_vote", "log"))
+        if missing is not None:
+            raise StorageError(f"{missing} was deleted or moved while the server ran; {RESTORE_OR_REJOIN}")
 
     def _durably(self, write: Callable[[], _Result]) -> _Result:
         if self._failed is not None:

@@ -21,12 +21,13 @@ class OfOneProcess(Protocol):
         """Give up this process's copy. It must not take any lock."""
 
 
-_watched: weakref.WeakSet[OfOneProcess] = weakref.WeakSet()
+# By `id`, because a user's subclass need not be hashable, and two objects of it may be equal.
+_watched: weakref.WeakValueDictionary[int, OfOneProcess] = weakref.WeakValueDictionary()
 
 
 def keep_from_children(thing: OfOneProcess) -> None:
     """Call `thing.leave_to_parent` in each child that is forked while `thing` exists."""
-    _watched.add(thing)
+    _watched[id(thing)] = thing
 
 
 def let_go(descriptors: Iterable[int]) -> None:
@@ -63,7 +64,7 @@ class Ticket:
 
 
 def _in_child() -> None:
-    for thing in list(_watched):
+    for thing in list(_watched.values()):
         thing.leave_to_parent()
 
 

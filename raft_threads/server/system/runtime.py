@@ -24,3 +24,8 @@ class Runtime:
     threading: Any = threading
     time: Any = time
     random: Any = random
+
+
+def _python_is_ending(error: BaseException) -> bool:
+    """Return whether a thread could not start because the main thread has ended, as on Python 3.12.0 to 3.12.2."""
+    return isinstance(error, RuntimeError) and "interpreter shutdown" in str(error)

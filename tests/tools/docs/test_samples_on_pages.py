@@ -5,6 +5,9 @@ from __future__ import annotations
 import inspect
 import json
 import re
+import subprocess
+import sys
+import textwrap
 import threading
 from io import BufferedReader, BytesIO
 from pathlib import Path
@@ -269,3 +272,13 @@ def test_no_page_or_module_speaks_of_files_that_users_do_not_have() -> None:
         *(ROOT / "tests").rglob("*.py"),
     ]:
         assert "../" + "shared" not in path.read_text(), path
+
+
+@pytest.mark.parametrize("typed, printed", [("c\nc\nc\n", "b'1'"), ("cluster.show()\nq\ny\n", "n1 leader, term 1")])
+def test_a_breakpoint_in_ones_own_state_machine_stops_one_server_and_q_is_quiet(typed: str, printed: str) -> None:
+    text = (ROOT / "docs" / "your-own.md").read_text(encoding="utf-8")
+    machine = re.search(r"class Counter:.*?\n\n\n", text, re.DOTALL)[0]
+    program = machine.replace("        self.total += 1", "        breakpoint()\n        self.total += 1")
+    program += textwrap.dedent(re.search(r"    from raft_threads.learn.*?\n\n(?=\S)", text, re.DOTALL)[0])
+    done = subprocess.run([sys.executable, "-c", program], input=typed, cwd=ROOT, capture_output=True, text=True)
+    assert done.stdout.startswith("n1/apply at ") and printed in done.stdout and done.stderr == ""

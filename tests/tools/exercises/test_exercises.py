@@ -289,6 +289,25 @@ def test_with_the_projects_own_functions_all_stages_are_green(name: str) -> None
     assert passed, said
 
 
+def raises_in(exercise) -> list[ast.Raise]:
+    functions = functions_in(read_source(ROOT / exercise.path))
+    return [node for name in exercise.functions for node in ast.walk(functions[name]) if isinstance(node, ast.Raise)]
+
+
+@pytest.mark.repeats
+@pytest.mark.parametrize("name", [name for name, exercise in EXERCISES.items() if raises_in(exercise)])
+def test_a_solution_may_word_its_errors_as_it_likes(name: str, tmp_path: Path) -> None:
+    exercise, copy = EXERCISES[name], tmp_path / "copy"
+    make_scratch(exercise, copy)
+    solution = ast.parse(read_source(ROOT / exercise.path))
+    for node in ast.walk(solution):
+        if isinstance(node, ast.Raise) and isinstance(node.exc, ast.Call):
+            node.exc.args = [ast.Constant("no")]
+    (copy / exercise.path).write_text(ast.unparse(solution), encoding="utf-8")
+    said = io.StringIO()
+    assert check(exercise, copy, said), said.getvalue()
+
+
 def test_failures_are_told_once_for_each_test() -> None:
     lines = ["FAILED a.py::test_x[1-a b] - AssertionError: x", "FAILED a.py::test_x[2] - AssertionError: x"]
     lines += ["ERROR b.py - SyntaxError: no", "FAILED a.py::test_y", "2 failed in 0.1s"]

@@ -215,7 +215,7 @@ def test_what_is_changed_at_a_prompt_is_no_step_and_lets_nobody_else_run() -> No
             terminal.type("y")
         assert terminal.end() == 1
         assert time.monotonic() - began < PATIENCE / 2
-        assert ("BdbQuit" in terminal.text) is (sys.version_info < (3, 14))
+        assert "Traceback" not in terminal.text
 
 
 def test_a_breakpoint_that_is_set_in_one_thread_holds_in_all() -> None:

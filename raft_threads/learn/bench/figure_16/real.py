@@ -68,7 +68,7 @@ def measure_real(lines: Sequence[Line], trials: int, limit: float) -> Results:
         elections = Elections()
         timing = ("--election-timeout", line.name, "--heartbeat-interval", f"{line.shortest / 2:g}")
         try:
-            with ProcessCluster(SERVERS, *timing, hear=elections.hear) as cluster:
+            with ProcessCluster(SERVERS, "--no-pre-vote", *timing, hear=elections.hear) as cluster:
                 samples = []
                 for _ in range(trials):
                     samples.append(kill_leader(cluster, elections, line, limit))

@@ -130,7 +130,7 @@ class Faults:
         self._say("partition: each server alone, until two servers are candidates in one term")
         self._cut_all()
         self._release()
-        cluster.holds = lambda message: message.asks(RequestVote) or message.answers(RequestVote)
+        cluster.holds_votes = True
         self._await_election(lambda: len(terms := self._terms(CANDIDATE)) > len(set(terms.values())))
         self._release()
 

@@ -1,0 +1,112 @@
+"""`status`: finds out which servers the cluster has (§6), and asks each of them (§5.1).
+
+The client's list may be out of date or wrong. So the leader says which servers there are, and where.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Optional
+
+from raft_threads.server.client.leader_requests import LONGEST_ATTEMPT_TIMEOUT, Deadline
+from raft_threads.server.client.one_cluster import other_clusters
+from raft_threads.server.client.server_reports import ServerReport, _ask_each, ask_server
+from raft_threads.server.network.addresses import Address, parse_address, parse_cluster
+from raft_threads.server.network.client_messages import MembersReply, MembersRequest, Refusal
+from raft_threads.server.network.connection import CannotConnect, Connect, ConnectionLost
+from raft_threads.server.system.runtime import Runtime
+
+
+class ClusterStatus:
+    """One call of `status`. It has three steps, and each gets a third of the caller's timeout."""
+
+    def __init__(self, listed: Mapping[str, Address], connect: Connect, timeout: float, runtime: Runtime) -> None:
+        self._listed = listed
+        self._connect = connect
+        self._runtime = runtime
+        self._step_timeout = min(timeout / 3, LONGEST_ATTEMPT_TIMEOUT)
+        # By server: why it gave no status, if it is not simply down.
+        self._problems: dict[str, str] = {}
+
+    def collect(self) -> tuple[list[ServerReport], list[str]]:
+        """Return a report for each server, and a line for everything that the reports can't show."""
+        reports = self._ask(self._listed)
+        members = self._members(list(reports.values()))
+        if members:
+            reports = self._reports_of_members(members, reports)
+        notes = [self._note_on(report, members) for report in reports.values()]
+        return list(reports.values()), [note for note in notes if note]
+
+    def _ask(self, servers: Mapping[str, Address]) -> dict[str, ServerReport]:
+        reports, problems = _ask_each(servers, self._connect, self._step_timeout, self._runtime)
+        self._problems.update(problems)
+        return reports
+
+    def _members(self, reports: list[ServerReport]) -> dict[str, Address]:
+        """Return the members, as the leader knows them; none if no leader answers, or there are two clusters."""
+        informed = [
+            (report.status.term, report.status.role == "leader", report.address)
+            for report in reports
+            if report.status and report.status.leader
+        ]
+        if not informed or other_clusters(reports):
+            return {}
+        _, _, best_informed = max(informed)
+        deadline = Deadline(self._step_timeout, self._runtime)
+        try:
+            answer = self._ask_for_members(best_informed, deadline)
+            if isinstance(answer, Refusal) and answer.leader_address:
+                answer = self._ask_for_members(answer.leader_address, deadline)
+            if isinstance(answer, MembersReply):
+                return _addresses_in(answer)
+        except (CannotConnect, ConnectionLost, ValueError):  # ValueError: the servers have no addresses
+            pass
+        return {}
+
+    def _ask_for_members(self, address: str, deadline: Deadline) -> object:
+        timeout = max(0.001, deadline.remaining())
+        return ask_server(parse_address(address), self._connect, MembersRequest(), timeout, self._runtime)
+
+    def _reports_of_members(
+        self, members: Mapping[str, Address], listed: Mapping[str, ServerReport]
+    ) -> dict[str, ServerReport]:
+        """Return the reports of all members, and of listed servers that wait to be added. Removed ones have none."""
+        to_ask = {
+            name: address
+            for name, address in members.items()
+            if not _is_up(listed.get(name)) and address != self._listed.get(name) and not address.is_everywhere
+        }
+        reports = {name: report for name, report in listed.items() if name in members or _waits_to_be_added(report)}
+        for name, report in self._ask(to_ask).items():
+            if name not in reports or _is_up(report):
+                reports[name] = report
+        if members.keys() != listed.keys():
+            return {name: reports[name] for name in (*members, *reports) if name in reports}
+        return reports
+
+    def _note_on(self, report: ServerReport, members: Mapping[str, Address]) -> Optional[str]:
+        if report.status is None:
+            return f"{report.id}: {self._problems[report.id]}" if report.id in self._problems else None
+        if report.status.id != report.id:
+            return f"the server at {report.address} is {report.status.id}, not {report.id}; correct --cluster"
+        if report.status.role == "stopped":
+            return f"{report.id} has stopped after a failure; its log says why"
+        if members and report.id not in members:
+            return f"{report.id} is not a member yet; add it with `members add {report.id}={report.address}`"
+        if report.id in self._listed and report.address != str(self._listed[report.id]):
+            return f"{report.id} is at {report.address}, not at {self._listed[report.id]}; correct --cluster"
+        return None
+
+
+def _addresses_in(reply: MembersReply) -> dict[str, Address]:
+    """Return the servers of C_old and C_new. Raises ValueError if they have no addresses."""
+    return {**parse_cluster(",".join(reply.members)), **parse_cluster(",".join(reply.new_members or reply.members))}
+
+
+def _is_up(report: Optional[ServerReport]) -> bool:
+    """Return whether the server of `report` has answered, and not another one at its address."""
+    return report is not None and report.status is not None and report.status.id == report.id
+
+
+def _waits_to_be_added(report: ServerReport) -> bool:
+    return report.status is not None and report.status.last_log_index == 0

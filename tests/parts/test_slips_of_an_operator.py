@@ -1,0 +1,136 @@
+"""docs/server.md: an operator's slip does not end the cluster, and the commands say what is so (§5.1, §6)."""
+
+import json
+import shutil
+import socket
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+import pytest
+from doubles import NEVER
+from own_programs import Counter, counter_with, failure_of, serving
+from processes import wait_until
+from raw_sockets import PATIENCE, free_addresses
+
+from raft_threads import Client, NotExecuted, OutcomeUnknown, RaftServer
+from raft_threads.cli.programs import main
+from raft_threads.server.network.addresses import format_cluster
+from raft_threads.server.network.connection import CannotConnect
+from raft_threads.server.network.keys import ClusterKey
+
+pytestmark = pytest.mark.usefixtures("patient_clients")
+
+
+@contextmanager
+def led_by_n1(directory, cluster):
+    """Run the servers of `cluster`; yield them once all follow n1."""
+    with ExitStack() as stack:
+        servers = [RaftServer(name, cluster, directory / name, Counter(), timing=NEVER) for name in cluster]
+        for server in servers:
+            stack.enter_context(server)
+        servers[0].node.expire_election_timer()
+        wait_until(lambda: all(server.node.status().commit_index for server in servers), "n1 is not elected")
+        yield servers
+
+
+def status(say, cluster, *options):
+    """Return the address and role of each server in the table, and what is said beside it."""
+    said = say("status", "--cluster", format_cluster(cluster), "--timeout", str(PATIENCE), *options)
+    rows = [row.split() for row in said.out.splitlines()]
+    assert {len(row) for row in rows} == {11}
+    return {row[0]: (row[1], row[2]) for row in rows[1:]}, said.err
+
+
+def test_a_client_with_a_followers_address_for_the_leader_follows_the_rejection(tmp_path):
+    cluster = free_addresses("n1", "n2")
+    with led_by_n1(tmp_path, cluster), Client({"n1": cluster["n2"]}, timeout=PATIENCE) as client:
+        assert client.execute(b"count") == b"1"
+
+
+def test_status_says_that_the_name_or_the_key_file_is_missing(tmp_path, say):
+    with serving(tmp_path / "named") as (server, _):
+        rows, notes = status(say, server.cluster, "--cluster-name", "other")
+        assert rows["n1"][1] == "unreachable" and "this is cluster 'raft', not 'other'" in notes
+    key = ClusterKey(str(Path(__file__).parents[1] / "helpers" / "cluster.pem"))
+    with serving(tmp_path / "locked", key=key) as (server, _):
+        assert "key file" in status(say, server.cluster)[1]
+
+
+def test_status_has_a_row_for_a_server_that_waits_to_be_added(tmp_path, say):
+    cluster, new = free_addresses("n1"), free_addresses("n2")
+    with led_by_n1(tmp_path, cluster), RaftServer("n2", new, tmp_path / "n2", Counter(), join=True):
+        rows, notes = status(say, {**cluster, **new})
+    assert rows["n2"] == (str(new["n2"]), "follower") and f"members add n2={new['n2']}" in notes
+
+
+@pytest.mark.parametrize("listed_at", ["a free port", "n1"])
+def test_status_finds_a_member_that_is_not_at_its_listed_address(tmp_path, say, listed_at):
+    cluster = free_addresses("n1", "n2")
+    wrong = cluster.get(listed_at) or free_addresses("n2")["n2"]
+    with led_by_n1(tmp_path, cluster), Client({**cluster, "n2": wrong}, timeout=PATIENCE) as client:
+        assert [(report.address, report.status.id) for report in client.status()] == [
+            (str(address), name) for name, address in cluster.items()
+        ]
+        if listed_at != "n1":
+            assert (
+                status(say, {**cluster, "n2": wrong})[1]
+                == f"n2 is at {cluster['n2']}, not at {wrong}; correct --cluster\n"
+            )
+
+
+def test_status_does_not_show_a_failed_server_as_the_leader(tmp_path, say):
+    with serving(tmp_path, counter_with(apply=lambda self, command: None)) as (server, client):
+        with pytest.raises(OutcomeUnknown):
+            client.execute(b"count")
+        rows, notes = status(say, server.cluster)
+        (values,) = json.loads(say("status", "--json", "--cluster", format_cluster(server.cluster)).out)
+    assert rows["n1"][1] == "stopped" and "n1 has stopped" in notes and values["leader"] is None
+
+
+def test_all_steps_of_status_together_stay_within_the_callers_timeout(simulated):
+    """n1 leads, and names servers that are not in the client's list. No other server answers."""
+    cluster = simulated(5)
+    cluster.elect("n1")
+    cluster.put("x", "1")
+    client = cluster.client(timeout=0.9)
+    del client._cluster["n4"], client._cluster["n5"]
+    cluster.cut_one_way([("client", name) for name in ("n2", "n3", "n4", "n5")])
+    began = cluster.now
+    assert [report.id for report in client.status()] == ["n1", "n2", "n3", "n4", "n5"]
+    assert cluster.now - began <= 0.9
+
+
+def test_a_client_that_outlives_a_wiped_cluster_says_to_make_a_new_client(tmp_path):
+    cluster = free_addresses("n1", "n2")
+    with Client(cluster, timeout=PATIENCE) as client:
+        with led_by_n1(tmp_path / "first", cluster):
+            client.execute(b"count")
+        with led_by_n1(tmp_path / "second", cluster):
+            for address in cluster.values():
+                with pytest.raises(CannotConnect, match="make a new client") as raised:
+                    client._one_cluster.connect(address, PATIENCE)
+                assert "stop" not in str(raised.value)
+            with pytest.raises(NotExecuted, match="make a new client"):
+                client.execute(b"count")
+
+
+@pytest.mark.skipif(not hasattr(socket, "AF_UNIX"), reason="Windows lets no program delete open files")
+@pytest.mark.parametrize("slip", ["rm -r", "rm log", "rm -r, and a backup in its place"])
+def test_a_server_stops_when_its_files_are_deleted(tmp_path, monkeypatch, slip):
+    monkeypatch.setattr("raft_threads.server._directory_thread._CHECK_EVERY", 0.01)
+    data = tmp_path / "data"
+    with serving(data) as (server, client):
+        client.execute(b"count")
+        with server.node.monitor.lock:
+            shutil.copytree(data, tmp_path / "backup")
+            (data / "log").unlink() if slip == "rm log" else shutil.rmtree(data)
+            if "backup" in slip:
+                (tmp_path / "backup").rename(data)
+        assert "was deleted or moved while the server ran" in str(failure_of(server.node))
+
+
+@pytest.mark.parametrize("options", [["--cluster=n1=127.0.0.1:1"], ["--cluster", "n1=127.0.0.1:1"]])
+def test_options_before_the_command_are_named_as_the_mistake(capsys, options):
+    with pytest.raises(SystemExit, match="2"):
+        main([*options, "put", "k", "v"])
+    assert "write the command before its options: raft-threads put --cluster" in capsys.readouterr().err

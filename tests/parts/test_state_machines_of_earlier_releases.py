@@ -1,0 +1,136 @@
+"""State machines that were written for the pages of an earlier release still work (§2, §7)."""
+
+import logging
+from collections import deque
+from dataclasses import replace
+
+import pytest
+from doubles import Gate
+from own_programs import Counter, counter_with, serving
+from raw_sockets import PATIENCE
+
+from raft_threads import SERVER_OPTIONS, StateMachine
+from raft_threads.server.checked_machine import CheckedMachine
+
+SHORT_LOG = replace(SERVER_OPTIONS, snapshot_entries=10)
+
+
+def not_written(self, *arguments):
+    raise NotImplementedError
+
+
+def does_nothing(self, *arguments):
+    pass
+
+
+WITHOUT_SNAPSHOTS = {
+    "no methods": lambda: type("Mine", (), {"total": 0, "apply": Counter.apply, "query": Counter.query})(),
+    "no records": lambda: counter_with(capture=lambda self: [], restore=does_nothing, check=does_nothing),
+    "an empty iterator": lambda: counter_with(capture=lambda self: iter(()), restore=lambda self, lines: list(lines)),
+    "capture says pass": lambda: counter_with(capture=does_nothing),
+    "capture is not written": lambda: counter_with(capture=not_written),
+    "restore says pass": lambda: counter_with(restore=does_nothing),
+    "restore is not written": lambda: counter_with(restore=not_written),
+}
+
+
+@pytest.mark.parametrize("name", WITHOUT_SNAPSHOTS)
+def test_a_machine_without_snapshots_keeps_its_log_however_many_entries_it_has(tmp_path, caplog, name):
+    for total in (b"50", b"100"):
+        caplog.clear()
+        with serving(tmp_path, WITHOUT_SNAPSHOTS[name](), options=SHORT_LOG) as (server, client):
+            client.query(b"total")
+            server.node.propose_many([b"count"] * 49, PATIENCE)
+            assert client.execute(b"count") == total and server.node.status().snapshot_index == 0
+        (warning,) = [record for record in caplog.records if record.levelno >= logging.WARNING]
+        assert warning.levelname == "WARNING" and "capture" in warning.getMessage()
+
+
+def test_a_state_that_was_empty_at_first_gets_its_snapshot_later(tmp_path):
+    machine = counter_with(capture=lambda self: [b"%d" % self.total] if self.total > 15 else [])
+    with serving(tmp_path, machine, options=SHORT_LOG) as (server, client):
+        assert any(client.execute(b"count") and server.node.status().snapshot_index for _ in range(10_000))
+
+
+def test_commands_are_applied_while_an_iterator_over_a_copy_is_read(tmp_path):
+    class Lazy(Counter):
+        gate = Gate()
+
+        def capture(self):
+            return (self.encode(total) for total in [self.total])
+
+        def encode(self, total):
+            self.gate.pass_through()
+            return b"%d" % total
+
+    with serving(tmp_path, Lazy()) as (server, client):
+        client.execute(b"count")
+        Lazy.gate.close()
+        try:
+            with pytest.raises(Exception, match="may still succeed"):
+                server.node.take_snapshot(0)
+            Lazy.gate.wait_until_held()
+            assert server.node.propose(b"count", PATIENCE / 4) == b"2"
+        finally:
+            Lazy.gate.open()
+
+
+class Names:
+    def __init__(self):
+        self.names, self.queue = {b"a": b"1"}, deque([b"a"])
+
+    def apply(self, command):
+        self.names[b"a"] = self.names[command] = self.queue[0] = command
+        return b""
+
+    def restore(self, records):
+        self.names, self.queue = dict.fromkeys(records), deque(records)
+
+
+@pytest.mark.parametrize(
+    "capture",
+    [
+        lambda self: self.names,
+        lambda self: self.names.values(),
+        lambda self: iter(self.queue),
+        lambda self: map(b"=".join, self.names.items()),
+        lambda self: (name + value for name, value in zip(self.names, self.queue)),
+        lambda self: (self.names[name] for name in sorted(self.names)),
+        lambda self: map(self.names.get, list(self.names)),
+    ],
+    ids=["the dict", "a view", "iter", "map", "zip", "copied keys", "a method of the dict"],
+)
+def test_records_that_are_drawn_from_the_live_state_show_it_as_it_was(capture):
+    """Release 0.4.0 read all records at once, so programs rely on that."""
+    machine = type("Mine", (Names,), {"capture": capture})()
+    expected, records = list(machine.capture()), CheckedMachine(machine).capture()
+    machine.apply(b"b")
+    assert list(records) == expected
+
+
+def test_a_class_with_class_methods_is_a_state_machine(tmp_path):
+    methods = {name: classmethod(method) for name, method in vars(Counter).items() if callable(method)}
+    with serving(tmp_path, type("Mine", (), {"total": 0, **methods})) as (server, client):
+        assert client.execute(b"count") == b"1"
+
+
+def test_a_subclass_of_state_machine_may_get_its_methods_in_init(tmp_path):
+    machine = type("Mine", (StateMachine,), {})()
+    machine.apply = bytes.upper
+    with serving(tmp_path, machine) as (server, client):
+        assert client.execute(b"a") == b"A"
+
+
+@pytest.mark.parametrize("records", [[], [b"nothing"]])
+def test_a_machine_without_state_may_inherit_restore(tmp_path, records):
+    class Echo(StateMachine):
+        def apply(self, command):
+            return command
+
+        def capture(self):
+            return iter(records)
+
+    for _ in range(2):
+        with serving(tmp_path, Echo()) as (server, client):
+            assert client.execute(b"a") == b"a"
+            server.node.take_snapshot(PATIENCE)
