@@ -93,6 +93,9 @@ LEARNING = {
         "run your own Raft, in any language: which rule does it break?", "learn.your_raft.check_raft.command.main"
     ),
     # Later
+    "explore": Command(
+        "change a rule, and try every order of events: what harm is done?", "learn.explore.command.main"
+    ),
     **named(
         "check-trace",
         "which rule your own Raft breaks, from the lines that it printed",

@@ -10,6 +10,14 @@ LEADER_APPEND_ONLY = "Leader Append-Only"
 LOG_MATCHING = "Log Matching"
 LEADER_COMPLETENESS = "Leader Completeness"
 STATE_MACHINE_SAFETY = "State Machine Safety"
+# What each of them says, and where the paper explains it.
+_STATEMENTS = {
+    ELECTION_SAFETY: ("A term has at most one leader.", "§5.2"),
+    LEADER_APPEND_ONLY: ("A leader only appends entries; it never changes or deletes one.", "§5.3"),
+    LOG_MATCHING: ("If two logs share an entry with the same index and term, they are identical up to it.", "§5.3"),
+    LEADER_COMPLETENESS: ("A committed entry is in the logs of all leaders of later terms.", "§5.4"),
+    STATE_MACHINE_SAFETY: ("No two servers apply different entries at the same index.", "§5.4.3"),
+}
 # What else a cluster may lose without a rule: progress, and answers that are up to date (§8).
 LIVENESS = "Liveness"
 LINEARIZABILITY = "Linearizability"

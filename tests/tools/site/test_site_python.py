@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 from chromium import IS_INSTALLED, Browser
+from edited_rules import WRONG
 from web_site import HAS_PYODIDE, served
 
 from raft_threads import election
@@ -25,6 +26,8 @@ from raft_threads.learn.site.cards import card_of
 
 # Python loads twice, and some machines are slow.
 pytestmark = pytest.mark.timeout(300)
+UP_TO_DATE = "F2.RequestVote.2.2"
+COMPARISONS = [name for name, edit in WRONG.items() if edit.function.endswith("up_to_date")]
 ONE_VOTE = "F2.RequestVote.2.1"
 HEAD = "def has_not_voted_for_another(state: State, candidate_id: str) -> bool:\n    "
 # What a reader may write in the place of the rule, and what the page says.
@@ -32,7 +35,7 @@ WRITTEN = {
     "return state.voted_for != 'nobody'": "Election Safety is violated.",
     "return False": "No property of Figure 3 is violated here. But no leader is elected.",
     "return state.voted is None": "Line 2: AttributeError: 'State' object has no attribute 'voted'",
-    "return state.voted_for in (None, candidate_id)": "No property is violated, and the cluster works.",
+    "return state.voted_for in (None, candidate_id)": "No violation was found, which doesn’t make your rule right.",
 }
 # Time goes by faster for what a page does at intervals, while `hurry` is a number.
 HURRY = """const real = setInterval;
@@ -73,7 +76,22 @@ def test_the_rules_own_texts_are_complete_and_can_take_their_places() -> None:
 )
 def test_with_a_rules_own_text_its_run_loses_nothing(rule: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(answers, "trouble_on_an_ordinary_day", lambda: None)
+    monkeypatch.setattr(answers, "_search", dict)
     assert answers.loss_in(tried(card_of(rule)["code"], rule)["moments"]) is None
+
+
+@pytest.mark.parametrize(
+    "name", [pytest.param(name, marks=[] if "or the" in name else pytest.mark.repeats) for name in COMPARISONS]
+)
+def test_a_wrong_comparison_of_logs_gets_the_run_that_shows_its_harm(name: str) -> None:
+    answer = tried(card_of(UP_TO_DATE)["code"].replace(WRONG[name].old, WRONG[name].new), UP_TO_DATE)
+    assert answer["found"]["what"] == WRONG[name].verdict and len(answer["found"]["steps"]) == WRONG[name].steps
+
+
+def test_without_a_finding_the_answer_says_how_far_the_search_looked(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(answers, "_MOST_STATES", 3000)
+    searched = tried(f"{HEAD}return state.voted_for in (None, candidate_id)")["searched"]
+    assert searched.endswith(" states of three servers (2 terms, restarts, the last of these only in part)")
 
 
 def test_a_rule_that_does_nothing_is_safe_and_useless() -> None:
@@ -196,6 +214,12 @@ class TestInABrowser:
             write(page, HEAD + text)
             press(page, "Run it")
             assert verdict(page).startswith(says)
+
+    def test_the_search_finds_what_the_rules_own_run_does_not_show(self, page: Browser) -> None:
+        write(page, f"{HEAD}return state.voted_for in (None, candidate_id) or state.log.last_index == 1")
+        press(page, "Run it")
+        assert verdict(page) == "Election Safety is violated."
+        assert "n1 times out" in page.ask("document.querySelector('.told ol').textContent")
 
     def test_a_failed_test_says_what_was_expected(self, page: Browser) -> None:
         write(page, f"{HEAD}return True")

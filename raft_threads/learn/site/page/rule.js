@@ -73,12 +73,22 @@ export class RuleCard {
       if (await this.isPlayed(recorded, turn)) this.tell(...(loss ? this.words(loss, isStruck) : ["fine", "No property is violated.", recorded.moments.at(-1).why]));
       return;
     }
-    const [answer, turn] = await this.ask("try", "Your cluster runs…");
+    const [answer, turn] = await this.ask("try", "Your cluster runs, and then other orders of events are tried…");
     if (!answer || !(await this.isPlayed({ run: {}, acts: [], whole: true, ...answer }, turn))) return;
     const loss = lossIn(answer);
     if (loss) this.tell(...this.words(loss));
+    else if (answer.found) this.tellFound(answer.found);
     else if (answer.trouble) this.tell("wrong", `No property of Figure 3 is violated here. But ${answer.trouble}.`, "A cluster that does nothing is safe, and useless.");
-    else this.tell("fine", "No property is violated, and the cluster works.", "An election, a write, a crash, and another election went well. The project’s tests cover more cases: “Test it”.");
+    else {
+      const searched = answer.searched ? `and a search through ${answer.searched}` : "but no other order of events";
+      this.tell("open", "No violation was found, which doesn’t make your rule right.", `We tried this run, an election with a write and a crash, ${searched}. A mistake may need a longer run, or more servers. “Test it” compares your rule with the paper’s.`);
+    }
+  }
+
+  // The cluster on the page did no harm, but the search has found another order of events that does.
+  tellFound({ what, why, legend, steps }) {
+    const rows = steps.map(([sentence, logs]) => html("li", {}, sentence, html("pre", {}, logs)));
+    this.tell("lost", what, `Not in the run that you have just watched, but in the one below. ${why}`, html("p", {}, legend), html("ol", {}, rows));
   }
 
   // Ask Python about the reader's text. Return its answer if it has one, and nothing else was asked since.

@@ -1,0 +1,86 @@
+"""`run_demo.py explore`: what harm does a change to the rules of §5 do? (Fig. 3)"""
+
+from __future__ import annotations
+
+import argparse
+import gc
+import sys
+import traceback
+from pathlib import Path
+
+from raft_threads.cli.hints import prog
+from raft_threads.cli.output_files import refuse_unwritable
+from raft_threads.cli.paragraphs import wrapped
+from raft_threads.learn.checks.exit_codes import NO_VERDICT, exit_code_of
+from raft_threads.server.system.streams import printable
+
+_DESCRIPTION = """Edit election.py or replication.py, and see what harm that does. This tries every order of events for
+three servers: timeouts, commands, restarts, and messages that are lost, late or repeated. It prints a shortest run that
+violates a property of Figure 3."""
+_EXIT_CODES = "Exit codes: 0 no violation within the bounds; 1 a run goes wrong; 2 no verdict; 130 interrupted."
+
+
+def main(argv: list[str]) -> int:
+    """Search for a run that goes wrong, and return the exit code."""
+    parser = _parser()
+    arguments = parser.parse_args(argv)
+    if arguments.test is not None:
+        _check_test_file(parser, arguments.test)
+    try:  # only now, because these load the files that the learner has edited
+        from raft_threads.learn.explore import _choices, _report
+    except Exception as error:
+        print(f"{parser.prog}: {_why_the_rules_do_not_load(error)}", file=sys.stderr)
+        return NO_VERDICT
+    try:
+        rule = _choices.rule_to_leave_out(arguments.without) if arguments.without else None
+    except _choices.CannotExplore as error:
+        print(f"{parser.prog}: {printable(str(error))}", file=sys.stderr)
+        return NO_VERDICT
+    if rule is not None:
+        print(*wrapped(f"Without {rule.id}: {rule.does}", ""), "", sep="\n")
+    bounds = _choices.bounds_to_search(arguments.terms, arguments.commands, arguments.restarts, arguments.late)
+    settings = (bounds, arguments.max_states, arguments.symmetry, rule.id if rule else None, arguments.test)
+    gc.disable()  # it would examine millions of tuples again and again, and none of them is garbage
+    try:
+        return exit_code_of(parser.prog, lambda: _report.search_and_report(*settings))
+    finally:
+        gc.freeze()
+        gc.enable()
+
+
+def _parser() -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(prog=prog("explore"), description=_DESCRIPTION, epilog=_EXIT_CODES)
+    parser.add_argument("--without", metavar="RULE", help="leave out a rule of Figure 2, such as F2.Leaders.4")
+    parser.add_argument("--test", type=Path, metavar="FILE", help="write the run to a new file, as a pytest test")
+    bounds = parser.add_argument_group("bounds", "With any of these, the search ends at your bounds, and not at ours.")
+    bounds.add_argument("--terms", type=_count, metavar="N", help="the highest term (default: 3)")
+    bounds.add_argument("--commands", type=_count, metavar="N", help="the most commands in one log (default: none)")
+    bounds.add_argument("--restarts", action="store_true", help="servers may crash and restart, any number of times")
+    bounds.add_argument("--late", action="store_true", help="messages may be late or repeated, one at a time")
+    limit = "stop after so many states within one set of bounds (default: 1000000, which needs about 1.3 GB)"
+    parser.add_argument("--max-states", type=_count, default=1_000_000, metavar="N", help=limit)
+    names = "also try states that differ only in the servers' names, for a rule that compares or singles out names"
+    parser.add_argument("--no-symmetry", dest="symmetry", action="store_false", help=names)
+    return parser
+
+
+def _count(text: str) -> int:
+    if not (text.isascii() and text.isdigit() and len(text) <= 12):
+        raise argparse.ArgumentTypeError(f"{text[:30]!r} is not a whole number from 0 up")
+    return int(text)
+
+
+def _check_test_file(parser: argparse.ArgumentParser, path: Path) -> None:
+    """Exit with 2 unless pytest can load the file, and it holds nothing but an earlier run."""
+    if path.suffix != ".py":
+        parser.error("--test needs the name of a Python file, such as test_my_run.py")
+    refuse_unwritable(parser, "--test", path)
+    if path.exists() and not path.read_bytes().startswith(b'"""A run that `explore` has found.'):
+        parser.error(f"{printable(str(path))} exists, and was not written by this command; name a new file with --test")
+
+
+def _why_the_rules_do_not_load(error: Exception) -> str:
+    last = traceback.extract_tb(error.__traceback__)[-1]
+    file, line = (error.filename, error.lineno) if isinstance(error, SyntaxError) else (last.filename, last.lineno)
+    what = traceback.format_exception_only(type(error), error)[-1].strip()
+    return printable(f"Python can't load {file}, line {line}: {what}")

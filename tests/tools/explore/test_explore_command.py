@@ -1,0 +1,186 @@
+"""`run_demo.py explore`: what it prints, its exit codes, and the test that it writes."""
+
+import re
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from edited_rules import Edit
+from pages import ROOT
+from processes import environment
+from terminals import Terminal
+
+from raft_threads.learn.explore import _report
+from raft_threads.learn.rules import RULES
+from raft_threads.learn.simulation._watchdog import Calls
+
+VOTE_IS_FORGOTTEN = """\
+ 4. n3 crashes and restarts from its       n1 leader,    term 1  (1)
+    disk.                                  n2 candidate, term 1
+                                           n3 follower,  term 1
+
+ 5. n2 asks n3 for its vote in term 1; n3  n1 leader,    term 1  (1)
+    grants it; n2 becomes leader.          n2 leader,    term 1  (1)
+                                           n3 follower,  term 1
+
+Election Safety is violated.
+Both n1 and n2 have been the leader of term 1."""
+
+
+def in_one_line(text):
+    return " ".join(text.split())
+
+
+def test_a_violation_is_told_step_by_step_with_all_logs(say):
+    said = say("run_demo.py explore --without f2.state.2")
+    assert said.code == 1 and VOTE_IS_FORGOTTEN in said.out and max(map(len, said.out.splitlines())) <= 80
+
+
+def test_without_a_violation_it_names_its_bounds_and_promises_no_more(say):
+    said = say("run_demo.py explore --terms 1 --commands 1 --restarts")
+    assert said.code == 0 and re.search(r"\d+ states  1 term, 1 command, restarts\n", said.out)
+    assert all(words in in_one_line(said.out) for words in ("no proof", "safety only", "simulate"))
+    assert "in none of them" not in said.out
+
+
+def test_rules_that_are_safe_because_nothing_happens_are_told_so(say):
+    with Edit("election.awaits_vote_of", "return state", "return False and state").in_place():
+        assert "in none of them has any entry been committed" in say("run_demo.py explore --terms 2").out
+
+
+@pytest.mark.parametrize(
+    "new, says",
+    [
+        (
+            "state.voted",
+            r"A rule fails. AttributeError: .* at raft_threads.election.py, line \d+: return state.voted_for",
+        ),
+        ("exit(3)", "A rule fails. SystemExit: 3 at"),
+        (
+            "any(False for _ in iter(int, 1))",
+            r"A rule never returns. It was stopped at raft_threads.election.py, line",
+        ),
+    ],
+    ids=["raises", "exits", "loops"],
+)
+def test_a_rule_that_raises_or_never_returns_is_told_with_its_run_and_its_line(say, monkeypatch, new, says):
+    if "iter" in new:
+        monkeypatch.setattr(Calls.watched, "__defaults__", (0.2, 0.02))
+    with Edit("election.has_not_voted_for_another", "state.voted_for is None", new).in_place():
+        said = say("run_demo.py explore")
+    assert said.code == 1 and " 2. n1 asks n2 for its vote in term 1." in said.out
+    assert re.search(says, in_one_line(said.out))
+
+
+@pytest.mark.parametrize("function", ["handle_request_vote", "vote_request"])
+def test_a_rule_that_returns_no_message_is_told(say, function):
+    with Edit(f"election.{function}", "return Req", "Req").in_place():
+        said = say("run_demo.py explore --test test_run.py")
+    assert said.code == 1 and "the rule returned None, and not a RequestVote" in said.out
+    compile(Path("test_run.py").read_text(encoding="utf-8"), "test_run.py", "exec")
+
+
+def test_the_limit_on_states_ends_a_search_without_a_verdict(say):
+    said = say("run_demo.py explore --terms 9 --max-states 2000")
+    assert said.code == 2 and "only the runs of up to" in said.out and "--max-states" in said.out
+
+
+def test_ctrl_c_tells_what_was_covered(say, monkeypatch):
+    def interrupt(search):
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr(_report, "_show_progress", interrupt)
+    said = say("run_demo.py explore")
+    assert said.code == 130 and re.search(r"1,000 states  2 terms, restarts: only the runs of up to \d steps", said.out)
+
+
+@pytest.mark.parametrize(
+    "arguments, says",
+    [
+        ("--without F2.Followers.2", "is needed for Liveness"),
+        ("--without S6.4", "is not in Figure 2"),
+        ("--without F2.Leader.4", "did you mean F2.Leaders.4"),
+        ("--terms -1", "not a whole number"),
+        ("--test run.txt", "the name of a Python file"),
+        ("--test mine.py", "was not written by this command"),
+    ],
+)
+def test_what_cannot_be_explored_is_told_at_once(say, arguments, says):
+    Path("mine.py").write_text("mine")
+    said = say(f"run_demo.py explore {arguments}")
+    assert (said.code, said.out) == (2, "") and says in said.err and Path("mine.py").read_text() == "mine"
+
+
+def test_each_rule_that_it_takes_replaces_only_functions_that_the_search_calls(say):
+    for rule in RULES.values():
+        if any(not re.match(r"raft_threads\.(election|replication|state|log)\.", name) for name in rule.replacements):
+            assert say("run_demo.py", "explore", "--without", rule.id).code == 2
+
+
+@pytest.fixture
+def copy(tmp_path):
+    """Return a copy of the project, and a function that edits one of its files."""
+    shutil.copytree(ROOT / "raft_threads", tmp_path / "raft_threads", ignore=shutil.ignore_patterns("*.pyc", "site"))
+    shutil.copy(ROOT / "run_demo.py", tmp_path)
+
+    def edit(file, old, new):
+        path = tmp_path / "raft_threads" / file
+        assert old in path.read_text(encoding="utf-8")
+        path.write_text(path.read_text(encoding="utf-8").replace(old, new), encoding="utf-8")
+
+    return tmp_path, edit
+
+
+def python_in(directory, *arguments):
+    settings = {**environment(), "PYTHONPATH": ""}
+    return subprocess.run([sys.executable, *arguments], cwd=directory, env=settings, capture_output=True, text=True)
+
+
+@pytest.mark.repeats
+def test_a_learner_edits_a_file_steps_through_the_run_and_undoes_the_edit(copy):
+    directory, edit = copy
+    edit("election.py", "    return state.voted_for is None or", "    return (")
+    broken = python_in(directory, "run_demo.py", "explore")
+    assert broken.returncode == 2 and re.fullmatch(
+        r".*can't load .*election.py, line \d+: SyntaxError.*\n", broken.stderr
+    )
+
+    edit("election.py", "    return ( state", "    return True or state")
+    assert python_in(directory, "run_demo.py", "explore", "--test", "test_run.py").returncode == 1
+    assert "InvariantViolation: Election Safety" in python_in(directory, "-m", "pytest", "test_run.py").stdout
+    with Terminal([sys.executable, "-m", "pytest", "test_run.py", "--trace"], directory) as terminal:
+        terminal.prompt()
+        assert "election.begin_election(n1)" in "".join(terminal.ask("n") for _ in range(4))
+
+    edit("election.py", "    return True or state", "    return state.voted_for is None or state")
+    assert python_in(directory, "-m", "pytest", "test_run.py").returncode == 0
+
+
+@pytest.mark.repeats
+def test_a_field_that_is_added_to_what_is_saved_survives_a_restart(copy):
+    """A saved commit_index is safe. One that is saved too high is not, which shows that the search reads it back."""
+    directory, edit = copy
+    edit(
+        "state.py",
+        "    start: Optional[SnapshotMetadata] = None\n",
+        "    start: Optional[SnapshotMetadata] = None\n    commit: int = 0\n",
+    )
+    edit("state.py", "log.unsaved_entries())", "log.unsaved_entries(), commit=self.commit_index)")
+    edit(
+        "server/storage/interface.py",
+        "    identity: Optional[ClusterIdentity] = None\n",
+        "    identity: Optional[ClusterIdentity] = None\n    commit: int = 0\n",
+    )
+    edit("server/node.py", "commit_index=start.last_included_index", "commit_index=saved.commit")
+    assert python_in(directory, "run_demo.py", "explore", "--terms", "2", "--restarts").returncode == 0
+    edit("state.py", "commit=self.commit_index", "commit=log.last_index")
+    assert python_in(directory, "run_demo.py", "explore", "--terms", "2", "--restarts").returncode == 1
+
+
+@pytest.mark.repeats
+def test_a_terminal_shows_the_progress():
+    with Terminal([sys.executable, "run_demo.py", "explore", "--terms", "2", "--restarts"]) as terminal:
+        terminal.read_until("2 terms, restarts: 2,000 states")
+        assert terminal.end() == 0
