@@ -1,6 +1,7 @@
 """Edits that a learner might make to the rules, each with the verdict that `explore` must give."""
 
 import ast
+import difflib
 import inspect
 import textwrap
 from contextlib import contextmanager
@@ -28,6 +29,13 @@ class Edit(NamedTuple):
     steps: int = 0
     bounds: Bounds = Bounds(2, commands=1)
 
+    def as_diff(self):
+        """Return the lines that change, after the name of their function and file."""
+        source = textwrap.dedent(inspect.getsource(resolve(f"raft_threads.{self.function}")))
+        lines = difflib.ndiff(source.splitlines(), source.replace(self.old, self.new).splitlines())
+        *module, name = self.function.split(".")
+        return "\n".join([f"  # in {name}, {'/'.join(module)}.py", *(line for line in lines if line[0] in "+-")])
+
     @contextmanager
     def in_place(self):
         function = resolve(f"raft_threads.{self.function}")
@@ -43,7 +51,7 @@ class Edit(NamedTuple):
 
 RESTARTS, LATE = Bounds(2, restarts=True), Bounds(2, late=True)
 WRONG = {
-    "commit an entry of any term": Edit(*OUR_TERM, "True", COMPLETENESS, 12, Bounds(4)),
+    "commit an entry of any term": Edit(OUR_TERM[0], f" and {OUR_TERM[1]}", "", COMPLETENESS, 12, Bounds(4)),
     "the longer log wins": Edit(*UP_TO_DATE, "last_log_index >= log.last_index", COMPLETENESS, 8, Bounds(3)),
     "only the last term counts": Edit(*UP_TO_DATE, "last_log_term >= log.last_term", COMPLETENESS, 7),
     "the term or the index is at least ours": Edit(
@@ -108,9 +116,9 @@ WRONG = {
         Bounds(3),
     ),
     "a follower commits up to its own last entry": Edit(
-        "replication.handle_append_entries",
-        "last_new_index(request))",
-        "state.log.last_index)",
+        "replication.follow_leader_commit",
+        "last_new))",
+        "state.log.last_index))",
         SAME_ENTRIES,
         6,
         RESTARTS,
@@ -125,8 +133,16 @@ WRONG = {
     ),
     "a new leader deletes the entries that it has not committed": Edit(
         "election.become_leader",
-        "    state.incoming = None",
-        "    state.log.delete_from(state.commit_index + 1)",
+        "    state.role = Role.LEADER",
+        "    state.log.delete_from(state.commit_index + 1)\n    state.role = Role.LEADER",
+        COMPLETENESS,
+        5,
+        RESTARTS,
+    ),
+    "a follower goes back to an older leader's term": Edit(
+        "replication.handle_append_entries",
+        "    if election.is_stale(",
+        "    if state.role is Role.FOLLOWER:\n        state.current_term = request.term\n    if election.is_stale(",
         COMPLETENESS,
         5,
         RESTARTS,

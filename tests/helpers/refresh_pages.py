@@ -4,6 +4,9 @@ A comment on the line before a box says where the box's text comes from:
 
     <!-- code: election.grants_vote -->        functions, methods or classes of raft_threads, without their docstrings
     <!-- picture: figure-8 scene 3 -->         the picture of a figure's third scene, without the legend of its brackets
+    <!-- scene: late_vote -->                  what a function of chapter_scenes.py draws of a simulated run
+    <!-- edit: the longer log wins -->         an edit of edited_rules.py, as a diff
+    <!-- explored: the longer log wins -->     the run that `explore` finds with that edit, and the logs at its end
     <!-- output: break F2.State.2 -->          what `run_demo.py` prints with these arguments
     <!-- prints -->                            what the box of Python before this one prints
 
@@ -28,8 +31,14 @@ ROOT = Path(__file__).resolve().parents[2]
 if __name__ == "__main__":
     sys.path.insert(0, str(ROOT))
 
+import chapter_scenes  # noqa: E402
+from edited_rules import SAFE, WRONG  # noqa: E402
+
 from raft_threads.__main__ import main_of_demo  # noqa: E402
 from raft_threads.learn.diagrams.log_drawing import LEGEND  # noqa: E402
+from raft_threads.learn.explore import _printing  # noqa: E402
+from raft_threads.learn.explore._model import Model  # noqa: E402
+from raft_threads.learn.explore._search import Search  # noqa: E402
 from raft_threads.learn.figures import FIGURES  # noqa: E402
 from raft_threads.learn.rules.story_player import Player  # noqa: E402
 
@@ -59,6 +68,7 @@ def refreshed(page: str) -> str:
 def included(source: str, program: str) -> str:
     """Return the text that a comment asks for. `program` is the box before it."""
     readers = {"code": code, "picture": picture, "output": output, "prints": lambda _: printed_by(program)}
+    readers.update(scene=scene, edit=lambda name: {**WRONG, **SAFE}[name].as_diff(), explored=explored)
     parts = SOURCE.fullmatch(source)
     if parts is None or parts[1] not in readers:
         raise LookupError(f"<!-- {source} --> starts with none of these: {', '.join(readers)}")
@@ -126,6 +136,17 @@ def pictures_of(figure: str) -> dict[str, list[str]]:
     with closing(Collector()) as player:
         FIGURES[figure].play(player)
     return pictures
+
+
+def scene(name: str) -> str:
+    return vars(chapter_scenes)[name]()
+
+
+def explored(name: str) -> str:
+    with WRONG[name].in_place():
+        run = Search(Model(), 10**6).within(WRONG[name].bounds)
+    steps = [f"{number}. {sentence}" for number, sentence in enumerate(_printing.sentences_of(run), 1)]
+    return "\n".join([*steps, "", *list(_printing.pictures_of(run))[-1], "", _printing.verdict_of(run.error)[0]])
 
 
 @lru_cache(maxsize=None)

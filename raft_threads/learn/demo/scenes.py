@@ -8,6 +8,7 @@ from raft_threads.learn.clusters.cluster import Cluster
 from raft_threads.learn.demo.show import PATIENT_TIMING, Show
 from raft_threads.server.events import events
 from raft_threads.state import Role
+from raft_threads.state_machine import put_command
 from raft_threads.timing import Timing
 
 # Long timeouts: no server may time out again before the reader has read the explanation.
@@ -86,10 +87,18 @@ def partition(show: Show) -> None:
     stage.scene(
         f"The network splits: {' '.join(sorted(minority))} | {' '.join(majority)}",
         "§5.2, §5.3",
-        "The old leader is on the minority side, so it cannot commit anything. The majority elects a new leader.",
+        "The old leader is on the minority side. It accepts the command lost=1, but cannot commit it. The majority "
+        "elects a new leader.",
     )
-    before = cluster.status_of(leader).commit_index
+    before = cluster.status_of(leader)
     cluster.partition(minority, majority)
+    client = cluster.begin(lambda: cluster.execute(put_command("lost", "1"), leader))
+
+    def has_command_or_is_deposed() -> bool:
+        status = cluster.status_of(leader)
+        return status.last_log_index > before.last_log_index or status.role != Role.LEADER.value
+
+    cluster.run_until(has_command_or_is_deposed, f"{leader} appends the command")
     cluster.wait_for_leader_of(majority)
     for number in range(1, 4):
         cluster.put("x", str(number))
@@ -98,11 +107,12 @@ def partition(show: Show) -> None:
     status = cluster.status_of(leader)
     if status.role == Role.LEADER.value:  # on a busy machine its own part may have deposed it
         stage.note(leader, f"still thinks it is the leader, of term {status.term}")
-    stage.check(f"{leader} has committed nothing new", status.commit_index == before)
+    stage.check(f"{leader} has committed nothing new", status.commit_index == before.commit_index)
     stage.scene("The partition heals", "§5.1, §5.3")
     cluster.heal()
     cluster.wait_until_applied_everywhere()
     show.draw(cluster)
+    stage.check("the client of lost=1 was not told that it succeeded", client.exception() is not None)
     show.check_everything(cluster)
 
 

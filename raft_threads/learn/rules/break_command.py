@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 import sys
 from collections.abc import Sequence
@@ -31,6 +32,9 @@ if TYPE_CHECKING:
 # Of a long run, so many lines are shown before the decisive one, after it, and at the end.
 BEFORE, AFTER, LAST = 6, 12, 4
 ARROW = "-->"
+# Of the lines before those, so many are shown that a story turns on: a vote, an election won, a crash or a restart.
+_TURNS = 10
+_TURN = re.compile(r" (votes for \w+|leads term \d+|crashes)$|^(?! *0\.0+ ).* starts$")
 
 
 def main(argv: list[str]) -> int:
@@ -80,7 +84,7 @@ def announcement(rule: Rule) -> list[str]:
 
 def perform(rule: Rule, schedule: Schedule, diagram: Optional[Path], whole: bool) -> int:
     """Play the schedule without the rule, and with it; return 0 if only the first run loses something."""
-    from raft_threads.learn.rules.play_schedule import first_loss, run  # a list of rules needs no simulator
+    from raft_threads.learn.rules.play_schedule import first_loss, play, run  # a list of rules needs no simulator
 
     outcome = first_loss(rule)
     sound = run(schedule, seed=outcome.seed)
@@ -88,6 +92,10 @@ def perform(rule: Rule, schedule: Schedule, diagram: Optional[Path], whole: bool
     lines = draw_text(recorded)
     decisive = first_difference(lines, draw_text(Run(sound.recorded)))
     print("\n".join(story(schedule, outcome, marked(lines, decisive, whole))))
+    if schedule.then and outcome.lost is not None:
+        with rule.left_out():
+            end = play(schedule, outcome.seed, checks=False, to_the_end=True).cluster
+        print("\n".join(["", "If the run continues:", *wrapped(schedule.then), "", *indented(end.picture())]))
     if diagram is not None:
         print(f"\nDiagram: {diagram}, {write_svg(recorded, diagram, f'without {rule.id}')}")
     print("\n".join(["", "The same with the rule in place:", *wrapped(ending(sound))]))
@@ -106,11 +114,19 @@ def first_difference(lines: Sequence[str], sound: Sequence[str]) -> int:
 def marked(lines: Sequence[str], decisive: int, whole: bool) -> list[str]:
     """Return the heading, and the lines around the `decisive` one, which gets an arrow; or the `whole` run."""
     width = shutil.get_terminal_size().columns if sys.stdout.isatty() else None
-    shown, left_out = [], 0
+    turns = [number for number, line in enumerate(lines[:decisive]) if _TURN.search(line)][-_TURNS:]
+    shown: list[str] = []
+    left_out = 0
     for number, line in enumerate(lines):
-        if whole or number in (0, decisive) or -BEFORE <= number - decisive <= AFTER or number >= len(lines) - LAST:
+        if (
+            whole
+            or number in (0, decisive, *turns)
+            or -BEFORE <= number - decisive <= AFTER
+            or number >= len(lines) - LAST
+        ):
             if left_out:
-                shown.append(f"{MARGIN}      ... {left_out} lines; --whole shows them")
+                advice = "; --whole shows them" if len(shown) == 1 else ""
+                shown.append(f"{MARGIN}      ... {left_out} line{'s' * (left_out > 1)}{advice}")
             text = (ARROW if number == decisive else MARGIN) + line
             shown.append(text if width is None else shortened(text, width))
             left_out = 0

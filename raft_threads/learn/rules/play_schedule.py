@@ -39,10 +39,12 @@ def play(
     checks: bool = True,
     observers: Sequence[Observer] = (),
     player: Optional[Player] = None,
+    to_the_end: bool = False,
 ) -> Outcome:
-    """Play `schedule` until it ends or loses a property. With `checks`, end at the first step that breaks a rule."""
+    """Play `schedule` until it loses a property, or `to_the_end`. With `checks`, end when a step breaks a rule."""
     settings = {"servers": THREE, "timing": QUICK, **schedule.settings}
-    cluster = DirectedCluster(observers=[FigureThree(), *observers], seed=seed, checks=checks, **settings)
+    figure_3 = [] if to_the_end else [FigureThree()]
+    cluster = DirectedCluster(observers=[*figure_3, *observers], seed=seed, checks=checks, **settings)
     outcome = Outcome(seed, cluster, Trace(Header(tuple(cluster.servers)), []))
     cluster.stream.record = outcome.recorded.records.append
     player = player or Player()

@@ -24,13 +24,14 @@ class Schedule:
 
     `play` does it, and returns a sentence that says how the run ended if nothing was lost. Its docstring tells the
     story. `settings` are those of SimulatedCluster. A seed decides in which order threads run that are ready at the
-    same time; `seeds` says how many of them to try.
+    same time; `seeds` says how many of them to try. If the harm shows only after the violation, `then` says what it is.
     """
 
     play: Play
     loses: str
     seeds: int
     settings: Mapping[str, Any]
+    then: str = ""
 
     @property
     def story(self) -> str:
@@ -38,9 +39,9 @@ class Schedule:
         return " ".join(docstring_of(self.play).split())
 
 
-def schedule(loses: str, seeds: int = 1, **settings: Any) -> Callable[[Play], Schedule]:
+def schedule(loses: str, seeds: int = 1, then: str = "", **settings: Any) -> Callable[[Play], Schedule]:
     """Make a function a Schedule: a decorator."""
-    return lambda play: Schedule(play, loses, seeds, settings)
+    return lambda play: Schedule(play, loses, seeds, settings, then)
 
 
 @dataclass(frozen=True)

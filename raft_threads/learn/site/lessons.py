@@ -25,6 +25,18 @@ class Lesson(NamedTuple):
 
 # By the name of the section's page, in the order of the paper.
 LESSONS = {
+    "2-replicated-state-machines": Lesson(
+        "How can three servers act as one, even while one of them is down?",
+        Bet(
+            "figure-1",
+            0,
+            "The leader has put a client's command into its log. When does it reply?",
+            ("At once", "When two of three servers store it", "When all three have executed it"),
+            1,
+            "A majority is enough: any two of the three servers then include one that stores the command. The others "
+            "execute it later.",
+        ),
+    ),
     "5.1-basics": Lesson(
         "Servers have no common clock. How do they know which message is old?",
         Bet(
@@ -69,6 +81,17 @@ LESSONS = {
             1,
             "S5 has an entry of a later term, so S2, S3 and S4 vote for it. Then it replaces the yellow entry "
             "everywhere. That is why S1 must not call it committed.",
+        ),
+    ),
+    "5.4.3-safety-argument": Lesson(
+        "Why can no order of crashes and lost messages ever undo a committed entry?",
+        Bet(
+            "figure-9",
+            0,
+            "S1 has committed entry 2, which S4 and S5 lack. Can S5 find three servers that vote for it?",
+            ("Yes, if it asks the right ones", "No"),
+            1,
+            "Any three servers include one that stores the entry. Here that is S3, and it denies its vote.",
         ),
     ),
     "5.5-crashes": Lesson(

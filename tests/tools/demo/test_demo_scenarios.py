@@ -448,3 +448,8 @@ def test_a_pause_ends_when_the_pager_is_closed_although_nothing_is_printed() -> 
         stage.pause(3600.0)
     with pytest.raises(BrokenPipeError):
         stage.stop_if_unread()
+
+
+def test_in_a_partition_the_leader_of_the_minority_gets_a_command_and_loses_it(say) -> None:
+    during, _, after = say("run_demo.py partition --clock virtual --pace fast").out.partition("The partition heals")
+    assert "(1 lost=1)" in during and "deletes entry 2" in after

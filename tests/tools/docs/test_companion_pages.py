@@ -31,7 +31,8 @@ def test_the_pages_follow_one_another_as_the_readme_says() -> None:
 
 
 def test_links_to_the_headings_of_earlier_releases_still_work() -> None:
-    for page in OF_THE_PAPER:
+    later = ("2-replicated-state-machines", "5.4.3-safety-argument")
+    for page in (page for page in OF_THE_PAPER if page.path.stem not in later):
         assert {"the-code", "do", "the-tests", "questions", "left-open"} <= page.anchors(), page.name
     assert {"fig-16-measured", "what-differs-and-why"} <= Page(ROOT / "docs/companion/5.6-timing.md").anchors()
 
@@ -57,9 +58,10 @@ def test_the_breakpoint_is_reached_by_the_run(stop: Stop) -> None:
 
 
 @pytest.mark.parametrize("page", OF_THE_PAPER, ids=lambda page: page.path.stem)
-def test_a_chapter_shows_code_says_where_to_stop_and_answers_three_questions(page: Page) -> None:
+def test_a_chapter_shows_code_says_where_to_stop_and_answers_each_of_its_questions(page: Page) -> None:
     assert "<!-- code: " in page.text and page.stops()
-    assert re.findall(r"^\*\*(\d)\. .*?\?\*\*\n\n<details>", page.text, re.DOTALL | re.MULTILINE) == ["1", "2", "3"]
+    _, *questions = re.split(r"^\*\*\d+\. ", page.text.partition("## Check yourself")[2], flags=re.MULTILINE)
+    assert questions and all(question.count("<summary>Answer</summary>") == 1 for question in questions)
 
 
 @pytest.mark.parametrize("page", OF_THE_PAPER, ids=lambda page: page.path.stem)

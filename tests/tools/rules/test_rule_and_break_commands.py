@@ -186,7 +186,7 @@ def test_break_says_what_a_replacement_calls() -> None:
 def test_break_shows_the_decisive_part_of_a_run_unless_asked_for_all_of_it(say: Say) -> None:
     """Each gap says how many lines are left out. A legend explains the lines, and one arrow marks the decisive one."""
     out, whole = (output_of(say(f"run_demo.py break S6.5{all_of_it}")) for all_of_it in ("", " --whole"))
-    left_out = re.findall(r"^ +\.\.\. (\d+) lines; --whole shows them$", out, re.MULTILINE)
+    left_out = re.findall(r"^ +\.\.\. (\d+) lines?(?:; --whole shows them)?$", out, re.MULTILINE)
     assert len(whole.splitlines()) == len(out.splitlines()) + sum(map(int, left_out)) - len(left_out)
     assert "--whole" not in whole and len(out.splitlines()) < 80
     for text in (out, whole):
@@ -261,3 +261,13 @@ def test_commands_say_the_same_if_python_drops_docstrings(tmp_path: Path) -> Non
         return (printed + page).decode(errors="replace").split()
 
     assert said("-OO") == said()
+
+
+def test_break_shows_the_earlier_steps_that_its_story_turns_on(say: Say) -> None:
+    said = say("break F2.State.2").out
+    assert re.search(r"(?s)n2 votes for n1\n.*n2 crashes\n.*n2 starts\n.*--> .* n2 votes for n3\n", said)
+
+
+def test_break_goes_on_until_the_committed_entry_of_figure_8_is_overwritten(say: Say) -> None:
+    _, _, later = say("break F2.Leaders.4").out.partition("If the run continues:")
+    assert re.search(r"n1 leader, term 3 +\[1 no-op\]", later) and re.search(r"n2 follower, term 4 +\[2 no-op\]", later)

@@ -410,14 +410,18 @@ def try_the_same_again(state: State, peer: str, request: AppendEntries, reply: A
     """After a rejection, a leader sends the same entries again."""
 
 
-@schedule(LEADER_COMPLETENESS, options=Options(max_entries_per_message=1))
+@schedule(
+    LEADER_COMPLETENESS,
+    then="n3 overwrites the committed entry on n2. Now n1 and n2 have applied different entries at index 1.",
+    options=Options(max_entries_per_message=1),
+)
 def figure_8_with_three_servers(cluster: DirectedCluster) -> str:
     """Fig. 8, with three servers: a majority stores an entry of term 1, and a later leader replaces it.
 
     (a) n1 leads term 1, and crashes before it has sent its entry 1. (b) n3 leads term 2, appends another entry 1, and
     crashes. (c) n1 restarts, leads term 3, and sends its old entry 1 to n2: now a majority stores it. (d) n1 is
     partitioned off before it has sent an entry of term 3. n3 restarts. Its last entry has a later term than n2's, so n2
-    votes for it.
+    votes for it, and gets its entry 1.
     """
     for leader in ("n1", "n3"):
         cluster.hold(leader, "n2", kind=AppendEntries)
@@ -434,8 +438,10 @@ def figure_8_with_three_servers(cluster: DirectedCluster) -> str:
     cluster.isolate("n1")
     cluster.start_again("n3")
     cluster.connect_only("n2", "n3")
+    cluster.let_pass("n3", "n2")
     cluster.elect("n3")
-    return "n1 has not committed its old entry, so n3 may safely replace that entry on n2."
+    cluster.reach("n2", last_applied=2)
+    return "n1 has not committed its old entry, so n3 has safely replaced that entry on n2."
 
 
 @Rule(
