@@ -30,11 +30,14 @@ class Edit(NamedTuple):
     bounds: Bounds = Bounds(2, commands=1)
 
     def as_diff(self):
-        """Return the lines that change, after the name of their function and file."""
+        """Return the lines that change, after their function and file. A mere insertion also gets the next line."""
         source = textwrap.dedent(inspect.getsource(resolve(f"raft_threads.{self.function}")))
-        lines = difflib.ndiff(source.splitlines(), source.replace(self.old, self.new).splitlines())
+        lines = list(difflib.ndiff(source.splitlines(), source.replace(self.old, self.new).splitlines()))
+        shown = [number for number, line in enumerate(lines) if line[0] in "+-"]
+        if not any(line[0] == "-" for line in lines):
+            shown.append(shown[-1] + 1)
         *module, name = self.function.split(".")
-        return "\n".join([f"  # in {name}, {'/'.join(module)}.py", *(line for line in lines if line[0] in "+-")])
+        return "\n".join([f"  # in {name}, {'/'.join(module)}.py", *(lines[number] for number in shown)])
 
     @contextmanager
     def in_place(self):
