@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pdb
 import re
 from importlib import import_module
 
@@ -43,6 +44,13 @@ def test_a_program_can_still_make_the_tables_of_tests_that_chapters_had() -> Non
 
 
 # Breakpoints
+
+
+@pytest.mark.parametrize("stop", STOPS)
+def test_pdb_finds_the_breakpoint_before_its_module_is_imported(stop: Stop) -> None:
+    """It looks for a `def` at the start of a line, so a method won't do."""
+    module, _, function = stop.function.rpartition(".")
+    assert pdb.find_function(function, f"{ROOT / module.replace('.', '/')}.py")
 
 
 @pytest.mark.parametrize("stop", STOPS)
