@@ -61,6 +61,11 @@ def parser_with(program: str, *adders: Callable[[Any], None]) -> argparse.Argume
     return parser
 
 
+def _sentence_of_rule(rule: str) -> str:
+    """Return what a rule says, for the report of a command that the rule book itself builds on."""
+    return str(pkgutil.resolve_name("raft_threads.learn.rules.RULES")[rule].says)
+
+
 def named(name: str, shows: str, function: str) -> dict[str, Command]:
     """Return a command whose function gets the command's name first."""
     return {name: Command(shows, function, name)}

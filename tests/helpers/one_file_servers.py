@@ -170,6 +170,89 @@ WRONG = {
     ),
     "a peek that is trusted": ("T1", TERMS, "if self.state.current_term != term:", "if False:"),
 }
+ELECTS = "if not self.timer_restarted and self.state.role is not Role.LEADER:"
+# The same, after words that the report must have, because they lead to the line or thread to fix.
+NAMED = {
+    "a forgotten loop": (
+        "/run_elections has ended, and no thread has taken over",
+        FIRST,
+        "            while True:\n                self.timer",
+        "            if True:\n                self.timer",
+    ),
+    "a timer thread that returns when its server leads": (
+        "/run_elections has ended, and no thread has taken over",
+        FIRST,
+        ELECTS,
+        "if self.state.role is Role.LEADER:\n                    return\n                if not self.timer_restarted:",
+    ),
+    "a return without releasing the lock": (
+        "/put ends without releasing the lock that it took in line 92",
+        FIRST,
+        "known to be committed\n",
+        "known to be committed\n        self.changed.acquire()\n        if self.state.role is not Role.LEADER:\n"
+        "            return False\n        self.changed.release()\n",
+    ),
+    "a candidate that joins all its voters": (
+        "/run_elections waits for the end of n1/campaign(n3)",
+        TERMS,
+        "                for peer in self.state.peers:\n"
+        "                    Thread(target=self.campaign, args=[peer, election.vote_request(self.state)]).start()\n"
+        "            self.changed.release()",
+        "                request = election.vote_request(self.state)\n"
+        "                self.changed.release()\n"
+        "                voters = [Thread(target=self.campaign, args=[peer, request]) for peer in self.state.peers]\n"
+        "                [each.start() for each in voters]\n"
+        "                [each.join() for each in voters]\n"
+        "            else:\n"
+        "                self.changed.release()",
+    ),
+    "a leader that starts an election": (
+        "goes from leader to candidate, but Figure 4 has no such arrow",
+        FIRST,
+        ELECTS,
+        "if not self.timer_restarted:",
+    ),
+    "a thread that raises": (
+        "99 assert current_term == entry.term raises AssertionError",
+        FIRST,
+        "            return self.state.current_term == entry.term",
+        "            assert self.state.current_term == entry.term\n            return True",
+    ),
+    "an election without the lock": (
+        "/run_elections changes the state without the lock",
+        FIRST,
+        "election.begin_election(self.state)\n",
+        "self.changed.release()\n                    election.begin_election(self.state)\n"
+        "                    self.changed.acquire()\n",
+    ),
+    "a Timer that fires as it is cancelled": (
+        "a timeout that elapsed before it last heard from its leader",
+        TIMERS,
+        "if generation != self.generation:",
+        "if False:",
+    ),
+    "a stale timeout in a queue": (
+        "a timeout that elapsed before it last heard from its leader",
+        QUEUES,
+        "            elif time.time() > self.deadline:\n"
+        "                self.restart_timer()\n"
+        "                election.begin_election(state)\n",
+        "",
+        "        Thread(target=self.loop, daemon=True).start()\n",
+        "        Thread(target=self.loop, daemon=True).start()\n        Thread(target=self.tick).start()\n",
+        "    def listen(",
+        "    def tick(self):\n"
+        "        while True:\n"
+        "            time.sleep(0.01)\n"
+        "            if time.time() > self.deadline:\n"
+        "                self.restart_timer()\n"
+        "                self.inbox.put((self.on_timeout,))\n\n"
+        "    def on_timeout(self):\n"
+        "        if self.state.role is not Role.LEADER:\n"
+        "            election.begin_election(self.state)\n\n"
+        "    def listen(",
+    ),
+}
 
 
 def program(name: str, *edit: str) -> Program:

@@ -9,6 +9,7 @@ from contextlib import AbstractContextManager, contextmanager
 from typing import Callable
 
 from raft_threads.learn.simulation.debuggers import is_at_a_prompt
+from raft_threads.server.system.runtime import _NoThreadLeft
 
 # The watchdog looks so often, in real seconds. It counts looks and not time, so Ctrl-Z is no endless loop.
 INTERVAL = 0.25
@@ -49,7 +50,10 @@ def watching(
                     is_stuck(thread, count)
 
     watchdog = threading.Thread(target=watch, name="watchdog", daemon=True)
-    watchdog.start()
+    try:
+        watchdog.start()
+    except RuntimeError as error:
+        raise _NoThreadLeft from error
     try:
         yield
     finally:

@@ -28,6 +28,7 @@ from raft_threads.learn.simulation.debuggers import (
     refuse_to_wait_at_a_prompt,
 )
 from raft_threads.learn.simulation.policies import Policy
+from raft_threads.server.system.runtime import _NoThreadLeft
 
 # pytest leaves this module out of its tracebacks.
 __tracebackhide__ = True
@@ -134,12 +135,15 @@ class Scheduler:
         task.priority = self.policy.draw_priority()
         task.slow = self.policy.draw_slowness()
         task.why = "ready"
+        # A daemon only in case the simulation itself goes wrong: `close` joins all threads.
+        task.thread = threading.Thread(target=self._thread_main, args=(task,), name=name, daemon=True)
+        try:
+            task.thread.start()
+        except RuntimeError:
+            self.fail(_NoThreadLeft())
         self.tasks[task] = None
         if group is not None:
             group.tasks[task] = None
-        # A daemon only in case the simulation itself goes wrong: `close` joins all threads.
-        task.thread = threading.Thread(target=self._thread_main, args=(task,), name=name, daemon=True)
-        task.thread.start()
         self._make_ready(task)
         return task
 

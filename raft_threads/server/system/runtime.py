@@ -29,3 +29,10 @@ class Runtime:
 def _python_is_ending(error: BaseException) -> bool:
     """Return whether a thread could not start because the main thread has ended, as on Python 3.12.0 to 3.12.2."""
     return isinstance(error, RuntimeError) and "interpreter shutdown" in str(error)
+
+
+class _NoThreadLeft(BaseException):
+    """A simulation could not start a thread. It is no Exception, so that no run takes it for a fault of a server."""
+
+    def __str__(self) -> str:
+        return "the system can't start another thread; raise the limits on memory and processes (ulimit -v, ulimit -u)"

@@ -1,5 +1,6 @@
-"""Runs any one-file server, such as `first_server.py`, unchanged in virtual time, and shows how its threads collide.
+"""Runs a server that is built like `first_server.py`, unchanged in virtual time, and shows how its threads collide.
 
 It may import what `simulation` may. Read `run.py` first, then `world.py` and `checks.py`. `imports.py` gives the file
-the stand-ins in `threads.py`, `sockets.py` and `files.py`. `explain.py` turns a mistake into a `picture.py`.
+the stand-ins in `threads.py`, `sockets.py` and `files.py`. `explain.py` and `_stalls.py` turn a mistake into a
+`picture.py`.
 """

@@ -104,6 +104,8 @@ def simulate_and_tell(path: Path, seeds: Sequence[int], jobs: int, diagram: Opti
 def tell_of_failure(path: Path, seed: int, report: Report, diagram: Optional[Path], repeat: bool) -> None:
     """Print the picture, and how to `repeat` the run. Also draw it into the file `diagram`."""
     print("\n".join([f"seed {seed} failed:", *report.lines()]))
+    for rule in report.rules:
+        print(f"   {hint('rule', rule)}")
     if diagram is not None:
         diagram.write_text(report.picture.svg(report.caption), encoding="utf-8")
         print(f"diagram: {diagram}")

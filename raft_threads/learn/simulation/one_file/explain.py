@@ -1,19 +1,24 @@
-"""Explains a mistake: finds the threads that collided, keeps the steps that matter, and names the rule to read."""
+"""Explains a mistake: finds the threads that collided, keeps the steps that matter, and names the rule to read.
+
+A step is known by its position among the steps of its server. `_stalls.py` explains a cluster that is stuck.
+"""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import Any, NamedTuple, Optional
+from typing import NamedTuple, Optional
 
+from raft_threads.cli.commands import _sentence_of_rule
 from raft_threads.learn.simulation.one_file import records as kind
 from raft_threads.learn.simulation.one_file.picture import LANE, Picture, Row
-from raft_threads.learn.simulation.one_file.records import Process, ServerThread, Step
+from raft_threads.learn.simulation.one_file.records import ServerThread, Step
 from raft_threads.learn.simulation.one_file.rules import SAYS
-from raft_threads.learn.simulation.policies import MILLISECOND
 from raft_threads.learn.simulation.scheduler import Task
+from raft_threads.server.system.streams import printable
 
 WAITS = (kind.WAIT, kind.BLOCK, kind.SLEEP, kind.CALL)
+_UNSEEN = (kind.READ, kind._REQUEST, kind.NOTIFY)
 # The fields whose change explains the most come first.
 OF_THE_TERM = ("role", "current_term")
 FIELDS = (*OF_THE_TERM, "voted_for", "log", "commit_index")
@@ -24,35 +29,60 @@ LOG_ENDS = ", whose log ends with entry "
 
 
 class Mistake(NamedTuple):
-    """What went wrong, the steps that show it, and the ids of the rules to read again."""
+    """What went wrong, the steps that show it, the ids of the rules to read again, and which thread waits for which."""
 
     sentence: str
     steps: Sequence[Step] = ()
     rules: Sequence[str] = ()
+    arrows: Sequence[tuple[ServerThread, ServerThread]] = ()
 
     def caption(self) -> str:
-        """Return the sentence, and a line that names the rules."""
-        named = [f"{id}, {SAYS[id][0].lower()}{SAYS[id][1:-1]}" if id in SAYS else id for id in self.rules]
-        return self.sentence + (f"\nRead again: {'; '.join(named)}." if named else "")
+        """Return the sentence, and a line for each rule."""
+        return "\n".join([printable(self.sentence), *map(_read_again, self.rules)])
 
     def picture(self, sources: Mapping[str, Sequence[str]]) -> Picture:
         """Return the steps as rows. Consecutive reads and writes in one line of the file share a row."""
         threads = list(dict.fromkeys(step.thread for step in self.steps))
         rows: list[Row] = []
         for step in self.steps:
-            file, number = step.lines[-1] if step.lines else ("", 0)
-            lane, line = threads.index(step.thread), str(number) if number and step.kind != kind.RELEASE else ""
-            code = shortened(sources[file][number - 1]) if line and step.kind != kind.TAKE else ""
-            row = Row(lane, line, code, step.words, bool(step.locks), step.kind in WAITS)
-            if code and rows and rows[-1][:3] == row[:3] and step.kind != kind.CALL:
-                earlier = rows.pop().note
-                note = row.note.removeprefix("sets ") if earlier.startswith("sets ") else row.note
-                row = row._replace(note=earlier if note in earlier else f"{earlier}, {note}")
+            row = _row_for(step, threads.index(step.thread), sources)
+            if row.code and rows and rows[-1][:3] == row[:3] and step.kind != kind.CALL:
+                row = row._replace(note=_both_notes(rows.pop().note, row.note))
             rows.append(row)
-        picture = Picture([thread.name for thread in threads], rows)
-        while len(picture.text()) > TALLEST:
-            del rows[len(rows) // 3]
+        arrows = [(threads.index(waiting), threads.index(awaited)) for waiting, awaited in self.arrows]
+        picture = Picture([printable(thread.name) for thread in threads], rows, arrows)
+        while len(picture.text()) > TALLEST and _drop_a_row(rows):
+            pass
         return picture
+
+
+def _read_again(rule: str) -> str:
+    says = SAYS.get(rule) or _sentence_of_rule(rule)
+    return f"Read again: {rule}, {says[0].lower()}{says[1:]}"
+
+
+def _row_for(step: Step, lane: int, sources: Mapping[str, Sequence[str]]) -> Row:
+    line, code = "", ""
+    if step.lines and step.kind != kind.RELEASE:
+        file, number = step.lines[-1]
+        line = str(number)
+        code = "" if step.kind == kind.TAKE else printable(shortened(sources[file][number - 1]))
+    return Row(lane, line, code, printable(step.words), bool(step.locks), step.kind in WAITS)
+
+
+def _both_notes(earlier: str, later: str) -> str:
+    if earlier.startswith("sets "):
+        later = later.removeprefix("sets ")
+    return earlier if later in earlier else f"{earlier}, {later}"
+
+
+def _drop_a_row(rows: list[Row]) -> bool:
+    """Delete a row near the first third, since the ends say the most. Each lane keeps one. Return whether one went."""
+    lanes = [row.lane for row in rows]
+    spare = [at for at, lane in enumerate(lanes) if lanes.count(lane) > 1]
+    if spare:
+        del rows[min(spare, key=lambda at: abs(at - len(rows) // 3))]
+    return bool(spare)
 
 
 def shortened(code: str) -> str:
@@ -76,11 +106,19 @@ def takes_of(thread: ServerThread) -> list[int]:
 
 def section(steps: Sequence[Step], position: int) -> list[int]:
     """Return the positions of one thread's steps around `position`, from taking the lock to releasing it."""
-    own = [at for at in range(max(0, position - 200), len(steps)) if steps[at].thread is steps[position].thread]
-    starts = [at for at in own if at <= position and steps[at].kind == kind.TAKE] if steps[position].locks else []
-    first = starts[-1] if starts else max((at + 1 for at in own if at < position and is_end(steps[at])), default=0)
+    thread, is_locked = steps[position].thread, bool(steps[position].locks)
+    own = [at for at in range(max(0, position - 200), len(steps)) if steps[at].thread is thread]
+    first = _start_of_section(steps, [at for at in own if at <= position])
     last = next((at for at in own if at >= position and is_end(steps[at])), own[-1])
-    return [at for at in own if first <= at <= last and (steps[position].locks or not steps[at].locks)]
+    return [at for at in own if first <= at <= last and (is_locked or not steps[at].locks)]
+
+
+def _start_of_section(steps: Sequence[Step], own: list[int]) -> int:
+    """Return where the last of a thread's `own` steps took its lock; without one, where it last let go of the state."""
+    takes = [at for at in own if steps[at].kind == kind.TAKE]
+    if takes and steps[own[-1]].locks:
+        return takes[-1]
+    return max((at + 1 for at in own[:-1] if is_end(steps[at])), default=0)
 
 
 def is_end(step: Step) -> bool:
@@ -106,26 +144,56 @@ class Collision(NamedTuple):
 
 def find_collision(thread: ServerThread, since: int) -> Optional[Collision]:
     """Return the change that best explains why `thread` acted on something outdated, from position `since` on."""
-    steps, own = thread.process.steps, [at for at in steps_of(thread) if at >= since]
-    reads = [at for at in own if steps[at].kind == kind.READ and steps[at].lines]
+    steps = thread.process.steps
+    own = [at for at in steps_of(thread) if at >= since]
+    reads = [at for at in _of_kind(steps, own, kind.READ) if steps[at].lines]
     if not reads:
         return None
     others = [at for at in range(reads[0], own[-1]) if steps[at].thread is not thread]
-    changes = [at for at in others if steps[at].kind == kind.WRITE]
-    is_put = steps[own[-1]].kind == kind.DONE and not steps[own[-1]].lines
-    if is_put and not any(steps[at].field in OF_THE_TERM for at in changes):  # then only its wake-up matters
-        changes = [at for at in others if steps[at].kind == kind.NOTIFY][-1:] or changes
-    if not changes:
+    change = _change_that_matters(steps, own, others)
+    if change is None:
         return None
-    overwritten = {steps[at].field for at in own if steps[at].kind == kind.WRITE and not steps[at].locks}
-    ranks = [*(field for field in FIELDS if field in overwritten), *FIELDS, ""]
-    change = min(changes, key=lambda at: ranks.index(steps[at].field))
-    earlier, is_vote = [at for at in reads if at < change], steps[change].field == "voted_for"
-    read = ([at for at in earlier if (steps[at].field == "voted_for") == is_vote] or earlier)[0 if is_put else -1]
-    acts = [at for at in own if steps[at].kind in (kind.WRITE, kind.DONE) and at > change][-3:] or own[-1:]
-    retake = [at for at in takes_of(thread) if change < at < acts[-1]][-1:]
-    acts = [at for at in acts if at > max(retake, default=0)]
-    return Collision(read, change, retake, acts, {steps[at].kind: at for at in reversed(own) if read < at < acts[0]})
+    read = _read_that_it_outdated(steps, reads, change, is_put=_is_end_of_put(steps[own[-1]]))
+    retake, acts = _acts_after(steps, own, change)
+    in_between = [at for at in own if read < at < acts[0]]
+    return Collision(read, change, retake, acts, {steps[at].kind: at for at in reversed(in_between)})
+
+
+def _of_kind(steps: Sequence[Step], positions: Iterable[int], *kinds: str) -> list[int]:
+    return [at for at in positions if steps[at].kind in kinds]
+
+
+def _is_end_of_put(step: Step) -> bool:
+    return step.kind == kind.DONE and not step.lines
+
+
+def _change_that_matters(steps: Sequence[Step], own: list[int], others: list[int]) -> Optional[int]:
+    """Return which step of the other threads did the most to outdate what a thread had read."""
+    changes = _of_kind(steps, others, kind.WRITE)
+    notifications = _of_kind(steps, others, kind.NOTIFY)
+    term_has_changed = any(steps[at].field in OF_THE_TERM for at in changes)
+    if _is_end_of_put(steps[own[-1]]) and notifications and not term_has_changed:
+        return notifications[-1]  # then only its wake-up matters
+    # A field that the thread has overwritten without the lock comes first.
+    overwritten = {steps[at].field for at in _of_kind(steps, own, kind.WRITE) if not steps[at].locks}
+    ranks = sorted(FIELDS, key=lambda field: field not in overwritten)
+    return min(changes, key=lambda at: ranks.index(steps[at].field), default=None)
+
+
+def _read_that_it_outdated(steps: Sequence[Step], reads: list[int], change: int, is_put: bool) -> int:
+    """Return the last read before `change` of what it changed. `put` relies on its first one: the check of the role."""
+    earlier = [at for at in reads if at < change]
+    is_vote = steps[change].field == "voted_for"
+    fitting = [at for at in earlier if (steps[at].field == "voted_for") == is_vote] or earlier
+    return fitting[0] if is_put else fitting[-1]
+
+
+def _acts_after(steps: Sequence[Step], own: list[int], change: int) -> tuple[list[int], list[int]]:
+    """Return where a thread took the lock again after `change`, if it did, and its last acts from there on."""
+    later = [at for at in own if at > change]
+    acts = _of_kind(steps, later, kind.WRITE, kind.DONE)[-3:] or own[-1:]
+    retake = [at for at in _of_kind(steps, later, kind.TAKE) if at < acts[-1]][-1:]
+    return retake, [at for at in acts if at > max(retake, default=0)]
 
 
 def rule_for(steps: Sequence[Step], found: Collision) -> str:
@@ -135,23 +203,46 @@ def rule_for(steps: Sequence[Step], found: Collision) -> str:
     is_put = not steps[found.acts[-1]].lines
     if found.gap.keys() & {kind.CALL, kind.SLEEP} or (kind.WAIT in found.gap and is_put and steps[found.change].field):
         return "T4"
-    return "T5" if kind.WAIT in found.gap else "T2"
+    if kind.WAIT not in found.gap:
+        return "T2"
+    return "T4" if _has_looped(steps, found) else "T5"
+
+
+def _has_looped(steps: Sequence[Step], found: Collision) -> bool:
+    """Return whether the thread went back to the line of its read after the change, as a `while` around a wait does."""
+    read = steps[found.read]
+    later = steps[found.retake[0] : found.acts[-1]]
+    return any(step.thread is read.thread and step.kind == kind.READ and step.lines == read.lines for step in later)
 
 
 def steps_that_matter(steps: Sequence[Step], found: Collision) -> Iterator[Step]:
     """Yield the steps of a collision, and where both threads take and release the lock around them."""
-    read, change, retake, acts, gap = found
-    field, theirs = steps[change].field, section(steps, change)
-    shown = {read, change, *retake, *acts, *(gap[each] for each in (kind.CALL, kind.SLEEP) if each in gap)}
-    shown |= {at for at in (*section(steps, read), *theirs) if steps[at].kind in (kind.TAKE, kind.RELEASE, kind.WAIT)}
-    if field in OF_THE_TERM:
-        shown |= {at for at in theirs if steps[at].kind == kind.WRITE and steps[at].field in OF_THE_TERM}
-    shown.update([at for at in theirs if at < change and steps[at].field == field and not steps[at].locks][-1:])
-    for at in sorted(shown):
-        step = steps[at] if field == "log" else steps[at]._replace(words=steps[at].words.partition(LOG_ENDS)[0])
+    theirs = section(steps, found.change)
+    for at in sorted({*_own_steps_to_show(steps, found), *_their_steps_to_show(steps, found.change, theirs)}):
+        step = steps[at]
+        if steps[found.change].field != "log":
+            step = step._replace(words=step.words.partition(LOG_ENDS)[0])
         if at in theirs and is_end(step):  # where the other thread goes on to wait does not matter
             step = step._replace(lines=())
-        yield outermost(step, steps[read]) if step.kind == kind.CALL else step
+        yield outermost(step, steps[found.read]) if step.kind == kind.CALL else step
+
+
+def _own_steps_to_show(steps: Sequence[Step], found: Collision) -> list[int]:
+    locking = _of_kind(steps, section(steps, found.read), kind.TAKE, kind.RELEASE, kind.WAIT)
+    waiting = [found.gap[each] for each in (kind.CALL, kind.SLEEP) if each in found.gap]
+    # A request that is made after the reply has come is not the one that the reply answers.
+    after_change = [at for at in range(found.change, found.acts[-1]) if steps[at].thread is steps[found.read].thread]
+    requests = _of_kind(steps, after_change, kind._REQUEST)[-1:]
+    return [found.read, *locking, *waiting, *found.retake, *requests, *found.acts]
+
+
+def _their_steps_to_show(steps: Sequence[Step], change: int, theirs: list[int]) -> list[int]:
+    field = steps[change].field
+    shown = [change, *_of_kind(steps, theirs, kind.TAKE, kind.RELEASE, kind.WAIT)]
+    if field in OF_THE_TERM:
+        shown += [at for at in _of_kind(steps, theirs, kind.WRITE) if steps[at].field in OF_THE_TERM]
+    unlocked = [at for at in theirs if at < change and steps[at].field == field and not steps[at].locks]
+    return shown + unlocked[-1:]
 
 
 def collision(thread: ServerThread, mistake: Mistake, since: Optional[int] = None) -> Optional[Mistake]:
@@ -163,16 +254,19 @@ def collision(thread: ServerThread, mistake: Mistake, since: Optional[int] = Non
     if found is None:
         return None
     steps = thread.process.steps
-    first, *last = (number for at in (found.read, found.acts[0]) for _, number in steps[at].lines[-1:])
-    if last and last != [first]:
-        place = f"between lines {first} and {last[0]}"
-    else:
-        place = f"{'during' if last else 'after'} line {first}"
     if field := steps[found.change].field:
-        why = f"{thread.process.name}'s {field} changed {place}."
+        why = f"{thread.process.name}'s {field} changed {_between(steps[found.read], steps[found.acts[0]])}."
     else:
         why = "Its thread woke up for another change, and did not check again."
     return Mistake(f"{mistake.sentence} {why}", list(steps_that_matter(steps, found)), [rule_for(steps, found)])
+
+
+def _between(read: Step, act: Step) -> str:
+    first = read.lines[-1][1]
+    if not act.lines:
+        return f"after line {first}"
+    last = act.lines[-1][1]
+    return f"during line {first}" if last == first else f"between lines {first} and {last}"
 
 
 def race(other: ServerThread, write: Step) -> list[Step]:
@@ -182,10 +276,21 @@ def race(other: ServerThread, write: Step) -> list[Step]:
     return [*takes[-1:], [step for step in theirs if step.kind == kind.WRITE][-1], write]
 
 
+def _without_the_lock(earlier: Step, later: Step) -> Mistake:
+    """Return two changes of the state by different threads, for which they hold no lock in common."""
+    careless, careful = (earlier, later) if later.locks else (later, earlier)
+    steps = careful.thread.process.steps
+    takes = [step for step in steps if step.thread is careful.thread and step.kind == kind.TAKE]
+    lacks = "under another lock than" if careless.locks else "without the lock that"
+    sentence = f"{careless.thread.name} changes the state {lacks} {careful.thread.name} takes."
+    why = "The two did not overlap in this run, but nothing keeps them apart."
+    return Mistake(f"{sentence} {why}", [*takes[-1:], careful, careless], ["T1"])
+
+
 def alone(thread: ServerThread, mistake: Mistake) -> Mistake:
     """Return `mistake` with what `thread` did last."""
     steps, start = thread.process.steps, max(takes_of(thread), default=0)
-    own = [steps[at] for at in steps_of(thread) if at >= start and steps[at].kind not in (kind.READ, kind.NOTIFY)]
+    own = [steps[at] for at in steps_of(thread) if at >= start and steps[at].kind not in _UNSEEN]
     return mistake._replace(steps=own[-5:])
 
 
@@ -193,69 +298,19 @@ def holding(thread: ServerThread) -> list[Step]:
     """Return where a waiting thread took the locks that it holds, and where it waits: for a peer, if it calls one."""
     own = [step for step in thread.process.steps if step.thread is thread]
     takes = [step for step in own if step.kind == kind.TAKE]
-    taken = {step.locks[-1]: step for step in takes if step.locks[-1] in thread.locks}
-    is_calling = thread.calling and own and own[-1].kind in (kind.CALL, kind.SLEEP)
-    last = [step for step in own if step.kind == kind.CALL or not is_calling][-1:]
-    firsts = [
-        step._replace(words=f"holds {thread.process.name}'s lock") if len(taken) == 1 else step
-        for step in taken.values()
-    ]
-    return [*firsts, *(outermost(step, takes[-1]) if takes and is_calling else step for step in last)]
+    held = list({step.locks[-1]: step for step in takes if step.locks[-1] in thread.locks}.values())
+    if len(held) == 1:
+        held = [held[0]._replace(words=f"holds {thread.process.name}'s lock")]
+    return [*held, _where_it_waits(own, takes)] if own else []
 
 
-def hang(processes: Iterable[Process], away: set[str], sentence: str) -> Mistake:
-    """Return who holds which lock and who waits for whom. Servers that are `away` are down or partitioned off."""
-    threads = [thread for process in processes for thread in process.threads]
-    waits = {thread: steps for thread in threads if (steps := holding(thread)) and steps[-1].kind in WAITS}
-
-    def chain(thread: ServerThread) -> list[ServerThread]:
-        """Return `thread`, the one that it waits for, and so on: for a lock's holder, or for the answer to its call."""
-        found = [thread]
-        for each in found:
-            lock = each.task.blocked_on
-            answers = (
-                other for other in waits if other.process.name == each.calling and other.caller == each.process.name
-            )
-            following = (other for other in waits if lock in other.locks) if lock else answers
-            following = (other for other in following if other.locks or other.task.blocked_on)
-            found += [other for other in list(following)[-1:] if other not in found]
-        return found
-
-    chains = [chain(each) for each in waits if each.task.blocked_on and each.process.name not in away]
-    chains = [each for each in chains if len(each) > 1]
-    if chains:
-        shown = max(chains, key=lambda each: (len(each) == 4, len(each)))[:6]
-        steps = [
-            step
-            for thread in sorted(shown, key=lambda each: (not each.locks, each.process.name))
-            for step in waits[thread]
-        ]
-        if any(each.locks and waits[each][-1].kind in (kind.CALL, kind.SLEEP) for each in shown):
-            return Mistake(
-                f"{sentence} A thread keeps its lock while it waits, so its server can't answer.", steps, ["T3"]
-            )
-        return Mistake(f"{sentence} A thread keeps its lock while it waits, and the others need that lock.", steps)
-    for thread in waits:
-        peers = {step.field for step in thread.process.steps if step.thread is thread and step.kind == kind.CALL}
-        is_only = not any(each.calling in peers - away for each in thread.process.threads)
-        peer = waits[thread][-1].field
-        if peer in away and (thread.accepts or (is_only and len(peers) > 1)):
-            why = f"{thread.name} serves no other peer while it waits for {peer}."
-            return Mistake(f"{sentence} {why}", waits[thread], ["T7"])
-    asleep = [each for each, steps in waits.items() if not each.task.wakes_by_itself and steps[-1].kind == kind.WAIT]
-    for thread in asleep:
-        steps = list(lost_wake_up(thread).steps)
-        if len(steps) > 1 and not any(step.kind == kind.NOTIFY for step in steps):
-            return Mistake(
-                f"{sentence} The last change of {thread.process.name}'s state notified no thread.", steps, ["T6"]
-            )
-    return Mistake(sentence)
-
-
-def sleepers(process: Process) -> list[Step]:
-    """Return where the threads of a server wait. One thread for each line is enough."""
-    waits = (step for thread in process.threads for step in holding(thread)[-1:] if step.kind in WAITS and step.lines)
-    return list({step.lines: step for step in waits}.values())[:4]
+def _where_it_waits(own: list[Step], takes: list[Step]) -> Step:
+    """Return a thread's last step. If it only sleeps between two attempts to reach a peer, return its last attempt."""
+    last = own[-1]
+    calls = [step for step in own if step.kind == kind.CALL]
+    if not (last.thread.calling and calls and last.kind in (kind.CALL, kind.SLEEP)):
+        return last
+    return outermost(calls[-1], takes[-1]) if takes else calls[-1]
 
 
 def deadlock(threads: Mapping[Task, ServerThread], task: Task) -> Mistake:
@@ -272,46 +327,24 @@ def deadlock(threads: Mapping[Task, ServerThread], task: Task) -> Mistake:
 def lost_wake_up(thread: ServerThread, what: str = "sleeps on, although what it waits for is true") -> Mistake:
     """Return where `thread` waits, and the last change of the state since."""
     steps, own = thread.process.steps, steps_of(thread)[-1:]
-    changes = [at for at in range(own[0], len(steps)) if steps[at].kind == kind.WRITE] if own else []
-    changes = changes or [at for at in range(max(own, default=0), len(steps)) if steps[at].kind == kind.NOTIFY]
-    theirs = [at for at in section(steps, changes[-1]) if steps[at].kind != kind.READ] if changes else []
-    shown = [steps[at] for at in own] + [steps[at] for at in theirs if steps[at].kind not in (kind.BLOCK, kind.WAIT)]
-    shown += [steps[at]._replace(lines=()) for at in theirs if steps[at].kind == kind.WAIT]
+    since = range(max(own, default=0), len(steps))
+    changes = (_of_kind(steps, since, kind.WRITE) if own else []) or _of_kind(steps, since, kind.NOTIFY)
+    theirs = section(steps, changes[-1]) if changes else []
+    shown = [steps[at] for at in own]
+    shown += [steps[at] for at in theirs if steps[at].kind not in (kind.READ, kind._REQUEST, kind.BLOCK, kind.WAIT)]
+    shown += [steps[at]._replace(lines=()) for at in _of_kind(steps, theirs, kind.WAIT)]
     return Mistake(f"{thread.name} {what}: no thread has woken it.", shown, ["T6"])
 
 
-def needless_election(follower: Process, leader: Process, away: str, calls: Sequence[tuple[int, Any]]) -> Mistake:
-    """Return why `follower` starts an election although it can reach its leader. The last of `calls` is now."""
-    steps = follower.steps
-    start = max(at for at, step in enumerate(steps) if step.kind == kind.WRITE and step.field == "role")
-    election = [
-        steps[at] for at in section(steps, start) if steps[at].kind == kind.WRITE and steps[at].field in OF_THE_TERM
-    ]
-    sentence = f"{follower.name} starts an election, although it is connected to its leader."
-    ours = [
-        (when, call) for when, call in calls if not call or (call.thread.process, call.field) == (leader, follower.name)
-    ]
-    if len(ours) < 2:  # we can't tell how long the leader was silent
-        return Mistake(sentence, election, ["F2.Followers.2", "T7"])
-    recent = [pair for pair in zip(ours, ours[1:]) if pair[1][0] >= calls[-1][0] - 20 * MILLISECOND]
-    (began, call), (ended, _) = max(recent, key=lambda pair: pair[1][0] - pair[0][0])
-    if ended - began < 100 * MILLISECOND:
-        return Mistake(f"{sentence} A heartbeat did not restart its timer.", election, ["F2.Followers.2"])
-    sentence += f" {leader.name} sent it nothing for {(ended - began) // MILLISECOND} ms"
-    waits = [
-        each for when, each in calls if each and when < ended and (each.thread.process, each.field) == (leader, away)
-    ]
-    if not waits:
-        return Mistake(f"{sentence}.", election, ["F2.Leaders.1"])
-    wait = max(
-        reversed(waits),
-        key=lambda each: (bool(leader.guards and leader.guards & set(each.locks)), each.thread is call.thread),
-    )
-    takes = [step for step in leader.steps if step.thread is wait.thread and step.kind == kind.TAKE] or [wait]
-    if leader.guards and leader.guards & set(wait.locks):
-        return Mistake(
-            f"{sentence}, as it waited with its lock.", [takes[-1], outermost(wait, takes[-1]), *election], ["T3"]
-        )
-    shown = [call._replace(words=f"calls {follower.name}"), wait][call.thread is not wait.thread :]
-    shown = [outermost(step, takes[-1]) for step in shown]
-    return Mistake(f"{sentence}, while it waited for {away}.", [*shown, *election], ["T7"])
+def _wrong_change_of_role(thread: ServerThread, before: str, after: str) -> Mistake:
+    """Return a change of role that Fig. 4 doesn't have. Either the thread never checked the role, or too early."""
+    mistake = Mistake(f"{thread.process.name} goes from {before} to {after}, but Figure 4 has no such arrow.")
+    steps, since = thread.process.steps, [0, 0, *takes_of(thread)][-2]
+    checks = [at for at in _of_kind(steps, steps_of(thread), kind.READ) if at >= since and steps[at].field == "role"]
+    too_early = collision(thread, mistake, checks[-1]) if checks else None
+    if too_early is not None:
+        return too_early
+    if after == "leader":
+        return alone(thread, mistake._replace(rules=["F2.Candidates.2"]))
+    why = "A timeout may have elapsed just before the server won, so check the role under the lock before an election."
+    return alone(thread, mistake._replace(sentence=f"{mistake.sentence} {why}"))

@@ -1,6 +1,7 @@
 """What a one-file server gets for its files: real ones, in a temporary folder, of which a crash keeps what was synced.
 
 So the usual ways to write a file all work, and they never reach the user's own files, such as those of a real run.
+A file beside the server, such as its settings, is copied to the disk when the server first asks for it.
 """
 
 from __future__ import annotations
@@ -8,7 +9,7 @@ from __future__ import annotations
 import os
 import pathlib
 from contextlib import suppress
-from typing import Any, Callable
+from typing import Any, Callable, Optional
 
 from raft_threads.learn.simulation.one_file.world import World
 from raft_threads.learn.simulation.policies import MILLISECOND
@@ -23,7 +24,9 @@ OF_OS_PATH = dict.fromkeys("exists lexists isfile isdir getsize getmtime".split(
 class Disk:
     """The disk of one server. Creating, renaming and deleting a file are durable at once; its content needs `fsync`."""
 
-    def __init__(self, root: str) -> None:
+    def __init__(self, root: str, real_file: Callable[[str], Optional[str]] = lambda path: None) -> None:
+        """Make an empty disk in the folder `root`. `real_file` names the file that a path is first copied from."""
+        self._real_file = real_file
         self._root = os.path.realpath(root)
         os.makedirs(self._root + os.path.splitdrive(os.getcwd())[1])
         self._paths: dict[Any, str] = {}
@@ -40,8 +43,25 @@ class Disk:
         inside = real if real.startswith(self._root) else self._root + os.path.splitdrive(real)[1]
         if os.path.isdir(os.path.dirname(real)):
             os.makedirs(os.path.dirname(inside), exist_ok=True)
+        if inside not in self._paths.values() and (original := self._real_file(os.fsdecode(path))):
+            self._copy(original, inside)
         self._paths[path] = inside
         return inside
+
+    def _copy(self, original: str, inside: str) -> None:
+        content = pathlib.Path(original).read_bytes()
+        os.makedirs(os.path.dirname(inside), exist_ok=True)
+        pathlib.Path(inside).write_bytes(content)
+        self._synced[os.stat(inside).st_ino] = content
+
+    def _contains(self, path: str) -> bool:
+        return os.path.abspath(path).startswith(self._root)
+
+    def _as_named_by_the_server(self, text: str) -> str:
+        """Return `text`, such as an error, with the paths on this disk as the server has written them."""
+        for path, inside in self._paths.items():
+            text = text.replace(repr(inside), repr(os.fsdecode(path)))
+        return text.replace(self._root, "")
 
     def open(self, path: Any, *how: Any, **more: Any) -> Any:
         """Open a file as `open` does."""

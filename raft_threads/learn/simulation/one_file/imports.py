@@ -8,6 +8,7 @@ import datetime
 import importlib.util
 import inspect
 import io
+import logging
 import os
 import pathlib
 import random
@@ -17,10 +18,10 @@ import threading
 import time
 from functools import lru_cache, partial
 from types import ModuleType, SimpleNamespace
-from typing import Any, NoReturn
+from typing import Any, NoReturn, Optional
 
 from raft_threads.learn.simulation.one_file import files, sockets, threads
-from raft_threads.learn.simulation.one_file.records import CannotSimulate
+from raft_threads.learn.simulation.one_file.records import CannotSimulate, Process
 from raft_threads.learn.simulation.one_file.world import World
 from raft_threads.learn.simulation.scheduler import SECOND, Killed
 from raft_threads.server.system.text_files import encoding_of
@@ -29,7 +30,7 @@ from raft_threads.server.system.text_files import encoding_of
 REFUSED = """_thread asyncio concurrent ctypes dbm http mmap multiprocessing requests shelve signal sqlite3 ssl
     subprocess urllib.request xmlrpc""".split()
 # Python builds these on what we simulate, so their own source runs here.
-REUSED = ("glob", "queue", "sched", "selectors", "shutil", "socketserver", "tempfile")
+REUSED = ("bz2", "codecs", "glob", "gzip", "lzma", "queue", "sched", "selectors", "shutil", "socketserver", "tempfile")
 OF_THREADING = ("Semaphore", "BoundedSemaphore", "Event", "Timer", "Barrier", "BrokenBarrierError")
 # What `time.time()` returns when a run begins.
 EPOCH = 1_400_000_000
@@ -48,7 +49,8 @@ class Refused:
 
     def __call__(self, *arguments: Any, **more: Any) -> NoReturn:
         """End the run."""
-        World.current.refuse(f"{self._name} can't be simulated; use threading, queue, socket and plain files")
+        advice = "use threading, queue, socket and plain files, or test it with `check-raft`"
+        World.current.refuse(f"{self._name} can't be simulated; {advice}")
 
     __mro_entries__ = __getitem__ = __call__
 
@@ -82,29 +84,86 @@ class Program:
 
     def execute(self, prints: bool) -> ModuleType:
         """Run the file anew, as a process does, and return it. Unless it `prints`, its `print` does nothing."""
-        loaded: dict[str, ModuleType] = {}
+        process = World.current.me.process
+        process.is_loading = True
+        module = _Importer(self, process, prints).load("server", self.path)
+        process.is_loading = False
+        return module
 
-        def load(name: str, path: str) -> ModuleType:
-            if path not in loaded:
-                self._code[path] = self._code.get(path) or self._compiled(path)
-                loaded[path] = module = new_module(name, {"__file__": path, "__builtins__": own})
-                sys.modules[name] = module  # dataclasses and pickle look for it there
-                exec(self._code[path], vars(module))
-            return loaded[path]
+    def _code_of(self, path: str) -> Any:
+        self._code[path] = self._code.get(path) or self._compiled(path)
+        return self._code[path]
 
-        def import_(name: str, names: Any = None, more: Any = None, fromlist: Any = (), level: int = 0) -> Any:
-            beside = os.path.join(os.path.dirname(self.path), f"{name}.py")
-            if name == "raft_threads.first_server" and fromlist:
-                return load("simulated_first_server", FIRST_SERVER)
-            if name == "raft_threads" and "first_server" in (fromlist or ()):
-                package = builtins.__import__(name, fromlist=[each for each in fromlist if each != "first_server"])
-                return new_module(name, {"first_server": load("simulated_first_server", FIRST_SERVER)}, package)
-            if name not in stand_ins() and name not in sys.modules and os.path.isfile(beside):
-                return load(f"simulated_{name}", beside)
-            return simulated_import(name, names, more, fromlist, level)
 
-        own = {**simulated_builtins(), "__import__": import_, "print": print if prints else print_to_files_only}
-        return load("simulated_server", self.path)
+class _Importer:
+    """The `import` of one server. It executes the server's own modules and packages anew, with the stand-ins."""
+
+    def __init__(self, program: Program, process: Process, prints: bool) -> None:
+        self._program, self._modules = program, process.modules
+        self._folder = os.path.dirname(program.path)
+        own = {"__import__": self.import_, "print": print if prints else print_to_files_only}
+        self._builtins = {**simulated_builtins(), **own}
+
+    def load(self, name: str, path: str) -> ModuleType:
+        """Return the module in the file `path`, or an empty one if that is a folder."""
+        known_as = f"simulated_{name}".replace(".", "_")
+        if known_as not in self._modules:
+            is_package = not path.endswith(".py") or os.path.basename(path) == "__init__.py"
+            names = {"__file__": path, "__builtins__": self._builtins}
+            package = (name if is_package else name.rpartition(".")[0]).partition(".")[2]
+            module = new_module(known_as, {**names, "__package__": package})
+            self._modules[known_as] = sys.modules[known_as] = module  # dataclasses look for it there
+            if not os.path.isdir(path):
+                exec(self._program._code_of(path), vars(module))
+            sys.modules[known_as] = _OfTheRunningServer(known_as)
+        return self._modules[known_as]  # type: ignore[no-any-return]
+
+    def import_(self, name: str, names: Any = None, more: Any = None, fromlist: Any = (), level: int = 0) -> Any:
+        """Return what an `import` statement in the server's own files gets."""
+        if name == "raft_threads.first_server" and fromlist:
+            return self.load("first_server", FIRST_SERVER)
+        if name == "raft_threads" and "first_server" in (fromlist or ()):
+            package = builtins.__import__(name, fromlist=[each for each in fromlist if each != "first_server"])
+            return new_module(name, {"first_server": self.load("first_server", FIRST_SERVER)}, package)
+        if level:
+            name = importlib.util.resolve_name("." * level + name, names["__package__"])
+        top = name.partition(".")[0]
+        if not level and not self._is_beside(top):
+            return simulated_import(name, names, more, fromlist)
+        module = self._load_beside(name)
+        for part in fromlist or ():
+            if not hasattr(module, part) and self._path_of(f"{name}.{part}"):
+                self._load_beside(f"{name}.{part}")
+        return module if fromlist else self._load_beside(top)
+
+    def _is_beside(self, name: str) -> bool:
+        path = None if name in stand_ins() or name in sys.modules else self._path_of(name)
+        # As in Python, a folder without `__init__.py` counts only if there is no other module of its name.
+        return path is not None and (
+            path.endswith(".py") or not getattr(importlib.util.find_spec(name), "origin", None)
+        )
+
+    def _path_of(self, name: str) -> Optional[str]:
+        base = os.path.join(self._folder, *name.split("."))
+        return next(filter(os.path.exists, (os.path.join(base, "__init__.py"), f"{base}.py", f"{base}{os.sep}")), None)
+
+    def _load_beside(self, name: str) -> ModuleType:
+        package, _, last = name.rpartition(".")
+        parent, path = self._load_beside(package) if package else None, self._path_of(name)
+        if path is None:
+            raise ModuleNotFoundError(f"No module named {name!r}")
+        module = self.load(f"beside.{name}", path)
+        if parent is not None:
+            vars(parent).setdefault(last, module)
+        return module
+
+
+class _OfTheRunningServer(ModuleType):
+    """Stands in `sys.modules` for a module of which each server has its own. `pickle` looks for classes there."""
+
+    def __getattr__(self, name: str) -> Any:
+        thread = World.current.threads.get(World.current.scheduler.current)
+        return getattr(thread and thread.process.modules.get(self.__name__), name)
 
 
 FIRST_SERVER = str(pathlib.Path(__file__).resolve().parents[3] / "first_server.py")
@@ -134,6 +193,19 @@ def print_to_files_only(*values: Any, file: Any = None, **more: Any) -> None:
     """Print to a file or a socket, but not to the terminal."""
     if file not in (None, sys.stdout, sys.stderr):
         print(*values, file=file, **more)
+
+
+class _NoFile(logging.NullHandler):
+    """Stands in for `logging.FileHandler`. All servers share the real loggers, so no server's disk can get a log."""
+
+    def __init__(self, *arguments: Any, **more: Any) -> None:
+        super().__init__()
+
+
+def _basic_config(**settings: Any) -> None:
+    """Stand in for `logging.basicConfig`. A log in a file is dropped."""
+    if not settings.get("filename"):
+        logging.basicConfig(**settings)
 
 
 def open_file(file: Any, *how: Any, **more: Any) -> Any:
@@ -222,6 +294,8 @@ def stand_ins() -> dict[str, Any]:
         "os": new_module("os", of_os, os),
         "os.path": of_os["path"],
         "io": new_module("io", {"open": open_file}, io),
+        "builtins": new_module("builtins", {"open": open_file}, builtins),
+        "logging": new_module("logging", {"basicConfig": _basic_config, "FileHandler": _NoFile}, logging),
         "pathlib": new_module("pathlib", {"Path": files.Path}, pathlib),
         "sys": new_module("sys", {"path": [], "argv": ["server.py"], "stdin": Refused("sys.stdin"), **of_sys}),
     }

@@ -7,9 +7,11 @@ from dataclasses import dataclass, field
 from typing import Any, Callable, NamedTuple, Optional
 
 from raft_threads.learn.simulation.scheduler import Group, Task
+from raft_threads.server.system.streams import printable
 
 # The kinds of steps.
 TAKE, RELEASE, READ, WRITE, NOTIFY, DONE = "take", "release", "read", "write", "notify", "done"
+_REQUEST = "request"
 # After these, the thread waits: on a condition, for a lock, for a while, or for a peer.
 WAIT, BLOCK, SLEEP, CALL = "wait", "block", "sleep", "call"
 # A line of the server's file: its path, and its number.
@@ -42,6 +44,20 @@ class Process(Group):
         self.guards: Optional[set[Any]] = None
         # The threads that have changed the state, and may not be done with it.
         self.writers: list[ServerThread] = []
+        # For each set of locks under which the state was changed, the last such change by each kind of thread.
+        self.changes: dict[tuple[frozenset[Any], str], Step] = {}
+        # The names of the threads that `Server(name)` has started.
+        self.first_threads: set[str] = set()
+        # By name, the last step of the last thread that has ended.
+        self.ended: dict[str, Step] = {}
+        # When it last heard from its leader, and in which step.
+        self.heard: Optional[tuple[int, Step]] = None
+        # The places where its threads could have been held back at the instant `passed_ns`.
+        self.passed: list[tuple[Line, ...]] = []
+        self.passed_ns = 0
+        # The modules of the server's own files, by name, and whether the main one is still being executed.
+        self.modules: dict[str, Any] = {}
+        self.is_loading = False
         self.sockets: list[Any] = []
         self.socket_timeout: Optional[float] = None
         # The threads that wait for the network, each with a function that says whether its wait is over.
@@ -78,6 +94,12 @@ class ServerThread:
     waits_on: Any = None
     waits_for: Optional[Callable[[], Any]] = None
     true_since_ns: Optional[int] = None
+    # The line of its own function in which it took its last step.
+    last_lines: tuple[Line, ...] = ()
+    # The thread for whose end it waits.
+    joins: Optional[ServerThread] = None
+    # Whether its latest call to take a lock was a bare `acquire`, and not a `with`.
+    calls_acquire: bool = False
 
     def is_guarded(self) -> bool:
         """Return whether it holds the lock that guards the state."""
@@ -89,4 +111,4 @@ class CannotSimulate(Exception):
     """The file can't run in the simulator. The text is one line, and names the place."""
 
     def __str__(self) -> str:
-        return super().__str__().removeprefix(os.getcwd() + os.sep)
+        return printable(super().__str__().removeprefix(os.getcwd() + os.sep))

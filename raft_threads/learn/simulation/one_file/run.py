@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import math
+import os
 import sys
 from collections.abc import Mapping
 from contextlib import ExitStack, closing, suppress
@@ -11,8 +13,9 @@ from typing import Any, Callable, Optional
 
 from raft_threads.learn.checks.states import ServerState
 from raft_threads.learn.simulation.debuggers import debugger_behind, known_at_every_prompt
-from raft_threads.learn.simulation.one_file import explain
+from raft_threads.learn.simulation.one_file import _late_timeouts, _stalls, explain
 from raft_threads.learn.simulation.one_file import records as kind
+from raft_threads.learn.simulation.one_file._outside import keep_servers_inside
 from raft_threads.learn.simulation.one_file.explain import Mistake
 from raft_threads.learn.simulation.one_file.files import Disk
 from raft_threads.learn.simulation.one_file.imports import Program
@@ -25,12 +28,16 @@ from raft_threads.learn.simulation.pdb_in_threads import pdb_knows_threads
 from raft_threads.learn.simulation.policies import MILLISECOND, Tendencies
 from raft_threads.learn.simulation.run_quietly import run_quietly, unlogged
 from raft_threads.learn.simulation.scheduler import SECOND, Deadlock
+from raft_threads.server.events.sentences import listed
 from raft_threads.state import State
 
 # How often we look at the cluster, and how long a true predicate may go without a notification.
 TICK_NS, OVERSLEPT_NS = 10 * MILLISECOND, 30 * MILLISECOND
 # How many election timeouts the servers get to commit a command.
 PATIENCE = 15
+# For how many seconds we wait for the first election, and from which timeout on we look at the cluster less often.
+_LONGEST_TIMEOUT, _LONG_TIMEOUT = 120, 5
+_NEEDS = "and talk over plain TCP; `check-raft` tests any other Raft"
 
 
 def rank(now: ServerState) -> tuple[bool, int]:
@@ -55,6 +62,7 @@ class Run(World):
     def play(self) -> Optional[Mistake]:
         """Return the first mistake, if there is one. Raises CannotSimulate."""
         World.current = self
+        keep_servers_inside()
         with ExitStack() as stack:
             self.folder = stack.enter_context(TemporaryDirectory(prefix="raft-simulation-"))
             stack.callback(self.close_files)
@@ -70,6 +78,8 @@ class Run(World):
                 for part in (holds[0], faults[self.seed % len(faults)], holds[1]):
                     part()
                     self.recover()
+                if self.seed % 4 == 2:
+                    _late_timeouts.provoke(self)
                 self.end()
             except Found as found:
                 return found.args[0]  # type: ignore[no-any-return]
@@ -94,13 +104,15 @@ class Run(World):
 
     def start(self, name: str, main: Optional[Callable[[Any], None]] = None) -> None:
         """Execute the file in a new process, and make its server; or else call `main` with the module."""
-        disk = self.disks[name] = self.disks.get(name) or Disk(f"{self.folder}/{len(self.disks)}")
+        disk = self.disks[name] = self.disks.get(name) or Disk(f"{self.folder}/{len(self.disks)}", self._beside)
         process = self.running[name] = Process(name, self.dice(f"{name} at {self.scheduler.now_ns}"), disk)
 
         def make_server(module: Any) -> None:
             server = module.Server(name)
             if not isinstance(getattr(server, "state", None), State) or not hasattr(server, "put"):
-                self.refuse("a Server needs `put(command)`, and a `state` that is a raft_threads.state.State")
+                self.refuse(
+                    f"a Server must have `put(command)`, keep its `state` in a raft_threads.state.State, {_NEEDS}"
+                )
             self.watch(process, server)
 
         thread = self.spawn(
@@ -112,8 +124,23 @@ class Run(World):
         """Take the servers' names from the file."""
         ports = getattr(module, "PORTS", None)
         if not hasattr(module, "Server") or not isinstance(ports, Mapping) or not 3 <= len(ports) <= 9:
-            self.refuse("it must define `Server(name)`, and `PORTS` with 3 to 9 names, as first_server.py does")
+            defines = "it must define `Server(name)`, and `PORTS` with 3 to 9 names, as first_server.py does"
+            self.refuse(f"{defines}, keep its state in a raft_threads.state.State, {_NEEDS}")
         self.name_servers(list(ports))
+
+    def _beside(self, path: str) -> Optional[str]:
+        """Return the real file in the server's folder that `path` means, such as its settings; None if there is none.
+
+        A file with a server's name or a number in its path may be the state of a real run, and stays hidden, unless the
+        module reads it before it knows which server it is.
+        """
+        folder = os.path.dirname(self.program.path)
+        for real in (os.path.abspath(path), os.path.join(folder, path)):
+            name = real.removeprefix(folder + os.sep)
+            is_of_one_server = any(map(str.isdigit, name)) or any(server in name for server in self.servers)
+            if name != real and os.path.isfile(real) and (self.me.process.is_loading or not is_of_one_server):
+                return real
+        return None
 
     def wait_for_start(self) -> None:
         """Wait until the servers that are starting have started."""
@@ -141,14 +168,15 @@ class Run(World):
 
     def run_until(self, holds: Callable[[], Any], seconds: float, puts: bool = True) -> bool:
         """Let the cluster run until `holds()`, with commands now and then. Return False if `seconds` pass first."""
-        for _ in range(round(seconds * SECOND / TICK_NS)):
+        tick_ns = TICK_NS * math.ceil(self.timeout / _LONG_TIMEOUT)
+        for _ in range(math.ceil(round(seconds * SECOND / TICK_NS) * TICK_NS / tick_ns)):
             if holds():
                 return True
             for name, process in self.running.items():
                 now = self.states.latest.get(name)
                 if puts and process.server and now and self.luck.random() < (0.1 if now.leads() else 0.005):
                     self.put(process)
-            self.scheduler.park("the cluster", TICK_NS)
+            self.scheduler.park("the cluster", tick_ns)
         return bool(holds())
 
     def run_for(self, seconds: float) -> None:
@@ -182,22 +210,24 @@ class Run(World):
     def must(self, holds: Callable[[], Any], problem: str) -> None:
         """Fail with who waits for whom, unless `holds()` soon."""
         if not self.run_until(holds, PATIENCE * self.timeout):
-            self.fail(self.hang(problem.format(f"{PATIENCE * self.timeout:.2g} s")))
+            self.fail(self.hang(problem.format(f"{round(PATIENCE * self.timeout, 1):g} s")))
 
     def hang(self, sentence: str) -> Mistake:
         """Explain why the cluster is stuck."""
         away = self.partitioned | (set(self.servers) - self.running.keys())
-        mistake = explain.hang(self.running.values(), away, sentence)
-        for step in self.ended if not {"T3", "T7"} & set(mistake.rules) else ():
-            return Mistake(f"{sentence} A network error has ended {step.thread.name}: catch it, and try again.", [step])
+        mistake = _stalls.hang(self.running.values(), away, sentence)
         if mistake.steps:
             return mistake
         best = max((now for now in self.states.latest.values() if now.server not in away), key=rank)
-        if not best.leads():
-            why = f"{best.term} terms have passed" if best.term else "none has started an election"
-            return Mistake(f"{sentence} No server is the leader, and {why}.")
-        why = f"{best.server} leads with commit_index {best.commit_index}, and this is where its threads wait."
-        return Mistake(f"{sentence} {why}", explain.sleepers(self.running[best.server]))
+        if best.leads():
+            why = f"{best.server} leads with commit_index {best.commit_index}"
+        elif best.role == "candidate":
+            votes = [voter for voter, granted in self.running[best.server].state.votes.items() if granted]
+            why = f"No server leads. {best.server} is a candidate in term {best.term}, with votes from {listed(votes)}"
+        else:
+            why = f"No server leads or runs for election. {best.server} is a follower in term {best.term}"
+        threads = _stalls.doings(self.running[best.server])[: _stalls.MOST_LANES]
+        return Mistake(f"{sentence} {why}, and this is what its threads are doing.", threads)
 
     def must_commit(self, when: str) -> None:
         """Fail unless clients get answers."""
@@ -267,11 +297,18 @@ class Run(World):
             self.start(name)
         self.wait_for_start()
         self.partition(*(self.servers if self.luck.random() < 0.4 else ()))
-        self.run_until(lambda: any(map(self.term, self.servers)), 10)
-        if any(map(self.term, self.servers)):
-            self.timeout = max(self.timeout, min(1.5 * self.scheduler.now_ns / SECOND, 5))
+        if self._wait_for_an_election():
+            self.timeout = max(self.timeout, 1.5 * self.scheduler.now_ns / SECOND)
         self.run_until(lambda: not self.partitioned or sum(map(self.term, self.servers)) > 1, self.timeout)
         self.recover()
+
+    def _wait_for_an_election(self) -> bool:
+        """Return whether a server starts one. Clients need not keep trying while they wait for a long timeout."""
+
+        def has_begun() -> bool:
+            return any(map(self.term, self.servers))
+
+        return self.run_until(has_begun, 10) or self.run_until(has_begun, _LONGEST_TIMEOUT - 10, puts=False)
 
     def describe(self, problem: str) -> str:
         """Explain a deadlock, while its threads are still where it came about."""
@@ -316,7 +353,7 @@ class Run(World):
 
         if self.run_until(rebels, 2 * self.timeout) and is_steady:
             follower, calls = self.running[rebels()[0]], [*self.calls, (self.scheduler.now_ns, None)]
-            self.fail(explain.needless_election(follower, self.running[leader], victim, calls))
+            self.fail(_stalls.needless_election(follower, self.running[leader], victim, calls))
         self.must_commit(f"although only {victim} is partitioned off")
 
     def lose_leader(self) -> None:

@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import ast
 import math
+import re
+import socket
 import sys
+import threading
 from bdb import BdbQuit
 from functools import lru_cache
 from traceback import walk_tb
@@ -18,6 +21,7 @@ from raft_threads.learn.simulation.one_file.records import ServerThread
 from raft_threads.learn.simulation.one_file.world import World
 from raft_threads.learn.simulation.policies import MILLISECOND
 from raft_threads.learn.simulation.scheduler import SECOND
+from raft_threads.server.system.streams import printable
 
 
 def monotonic() -> float:
@@ -71,6 +75,7 @@ class Lock(primitives.Lock):
                 return True
             world.end_step(unless_guarded=True)
             world.me.lines = world.lines()
+            world.me.calls_acquire = _is_bare_acquire(world)
             world.maybe_hold_back(world.me.lines)
         return super().acquire(blocking, timeout)
 
@@ -100,8 +105,9 @@ class Lock(primitives.Lock):
         is_taken = super().take(deadline_ns)
         if is_taken and self.is_theirs:
             me.locks.append(self)
+            how = "acquire" if me.calls_acquire else ""
             does = "wakes up, and takes" if is_waking else "takes"
-            world.note(kind.TAKE, f"{does} the lock" if len(me.locks) == 1 else f"{does} a second lock", lines=me.lines)
+            world.note(kind.TAKE, f"{does} the lock" if len(me.locks) == 1 else f"{does} a second lock", how, me.lines)
         return is_taken
 
     def drop(self) -> None:
@@ -145,6 +151,12 @@ class AsLock:
             World.current.note(kind.RELEASE, "releases the semaphore")
             World.current.me.is_fresh = True  # to hold it back inside of `release` would stop its whole server
         self.release()
+
+
+def _is_bare_acquire(world: World) -> bool:
+    """Return whether the running thread calls `acquire` itself, and no `with` will release the lock for it."""
+    texts = [world.sources[file][number - 1].strip() for file, number in world.me.lines[-2:]]
+    return bool(texts) and ".acquire(" in texts[-1] and not texts[0].startswith("with ")
 
 
 def is_made_by_the_server() -> bool:
@@ -244,9 +256,11 @@ class Thread:
         peers = [each for each in arguments if isinstance(each, str) and each in world.servers]
         does = getattr(function, "__name__", "thread").replace("process_request_thread", "answer")
         self.name = str(self.name or does + "".join(f"({peer})" for peer in peers[:1]))
-        label = self.name.removeprefix(f"{world.me.process.name}/")
+        label = printable(self.name).removeprefix(f"{world.me.process.name}/")
         self._started = world.spawn(world.me.process, label, self.run, thread_failed)
         self._started.handle, self.ident = self, self._started.task.number  # type: ignore[assignment]
+        if world.me.name.endswith("/main"):
+            world.me.process.first_threads.add(self._started.name)
         world.scheduler.point(primitives.START)
 
     def join(self, timeout: Optional[float] = None) -> None:
@@ -258,8 +272,10 @@ class Thread:
             world.end_step(unless_guarded=True)
             world.note(kind.WAIT, f"waits for the end of {self.name}")
             self._started.task.joiners.append(world.me.task)
+            world.me.joins = self._started
             world.scheduler.park(f"the end of {self.name}", None if timeout is None else nanoseconds(timeout))
             self._started.task.joiners.remove(world.me.task)
+            world.me.joins = None
 
     def is_alive(self) -> bool:
         """Return whether the thread has started and not ended."""
@@ -268,6 +284,18 @@ class Thread:
     def setDaemon(self, daemon: bool) -> None:
         """Set `daemon`, as older programs do."""
         self.daemon = daemon
+
+    def isDaemon(self) -> bool:
+        """Return `daemon`, for older programs."""
+        return bool(self.daemon)
+
+    def setName(self, name: str) -> None:
+        """Set `name`, as older programs do."""
+        self.name = name
+
+    def getName(self) -> str:
+        """Return `name`, for older programs."""
+        return str(self.name)
 
 
 def current_thread() -> Any:
@@ -287,15 +315,36 @@ def thread_failed(error: BaseException) -> None:
         return
     places = ((frame.f_code.co_filename, number) for frame, number in walk_tb(error.__traceback__))
     lines = tuple(line for line in places if line[0] in world.sources)
-    what = " ".join(f"{type(error).__name__}: {error}".split()).rstrip(":.")[:200]
+    what = " ".join(me.process.disk._as_named_by_the_server(f"{type(error).__name__}: {error}").split()).rstrip(":.")[
+        :200
+    ]
+    if lacking := _what_the_stand_ins_lack(error):
+        world.refuse(f"{lacking} can't be simulated; do without it", lines)
     if is_starting and (me.process.name not in world.states.latest or isinstance(error, SystemExit)):
         world.refuse(what, lines)
-    step = world.note(kind.DONE, f"raises {type(error).__name__}", lines=lines)
-    if isinstance(error, (ConnectionError, TimeoutError)) or me.saw_the_end:
-        world.ended = [step] if me.calling else world.ended
+    is_network_error = isinstance(error, (ConnectionError, TimeoutError)) or me.saw_the_end
+    step = world.note(kind.DONE, f"raises {type(error).__name__}", "network" if me.calling else "", lines)
+    if is_network_error:
+        me.process.ended[me.name] = step
         world.end_step()
-    else:
-        mistake = explain.Mistake(f"{me.name} ends with {what}.")
-        if isinstance(error, (AttributeError, NameError, TypeError, RuntimeError)):  # no other thread is to blame
-            world.fail(explain.alone(me, mistake))
-        world.blame(mistake)
+        world._note_end()
+        return
+    mistake = explain.Mistake(f"{me.name} ends with {what}.")
+    is_a_slip = isinstance(error, (AttributeError, NameError, TypeError, RuntimeError))  # no other thread is to blame
+    world.fail((None if is_a_slip else explain.collision(me, mistake)) or explain.alone(me, mistake))
+
+
+# What our stand-ins stand for, by the name that an AttributeError gives them.
+_REAL = {
+    **dict.fromkeys(("Thread", "Timer"), threading.main_thread()),
+    **{"Lock": threading.Lock(), "RLock": threading.RLock(), "Condition": threading.Condition()},
+    **{"Socket": socket.socket, "threading": threading},
+}
+
+
+def _what_the_stand_ins_lack(error: BaseException) -> Optional[str]:
+    """Return the name that `error` misses, like `Thread.native_id`, if Python's own class or module has it."""
+    missed = re.search(r"'(\w+)' (?:object )?has no attribute '(\w+)'", str(error))
+    if isinstance(error, AttributeError) and missed and missed[1] in _REAL and hasattr(_REAL[missed[1]], missed[2]):
+        return f"{missed[1]}.{missed[2]}"
+    return None

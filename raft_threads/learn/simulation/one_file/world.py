@@ -27,6 +27,8 @@ from raft_threads.state import Role, State
 MOST_AT_ONE_INSTANT = 20_000
 MOST_THREADS = 1000
 MUST_WAIT = "a loop must sleep or wait, and `wait_for` does not wait while its predicate is true"
+_MAKE_REQUESTS = ("vote_request", "append_entries_request")
+_NO_ARROWS = ((Role.LEADER, Role.CANDIDATE), (Role.FOLLOWER, Role.LEADER))
 BUSY = f"this loop never waits, so time can't pass; {MUST_WAIT}"
 
 
@@ -61,8 +63,11 @@ class World:
         self.sprung_ns = 0
         # Mistakes that are reported only if the run shows no damage, which teaches more: by their lock, or by a name.
         self.suspicions: dict[Any, tuple[Process, Mistake]] = {}
-        # The last step of a thread that a network error ended.
-        self.ended: list[Step] = []
+        # The places between a timeout and the election that it has caused; the one of them at which threads are held
+        # back now; and for each of those, when that began.
+        self.timeout_places: set[tuple[Line, ...]] = set()
+        self.timeout_trap: Optional[tuple[Line, ...]] = None
+        self.held_timeouts: list[tuple[int, Step]] = []
         self.operations = 0
 
     def name_servers(self, names: Sequence[str]) -> None:
@@ -97,6 +102,7 @@ class World:
         me = self.me
         step = Step(me, self.lines() if lines is None else lines, what, words, field, tuple(me.locks))
         me.process.steps.append(step)
+        me.last_lines = step.lines[:1] or me.last_lines
         return step
 
     def count(self) -> None:
@@ -123,8 +129,8 @@ class World:
         explained = explain.collision(self.me, mistake, since)
         for thread, position in sorted(self.held_back, key=lambda each: each[0] is not self.me):
             explained = explained or explain.collision(thread, mistake, position)
-        if explained is None and "race" in self.suspicions:
-            race = self.suspicions["race"][1]
+        if explained is None and (suspicion := self.suspicions.get("race") or self.suspicions.get("unlocked")):
+            race = suspicion[1]
             explained = race._replace(sentence=f"{mistake.sentence} Before that, {race.sentence}")
         self.fail(explained or explain.alone(self.me, mistake))
 
@@ -135,6 +141,7 @@ class World:
             try:
                 run()
                 self.end_step()
+                self._note_end()
             except Killed:
                 raise
             except BaseException as error:
@@ -148,6 +155,22 @@ class World:
         thread = self.threads[task] = ServerThread(task.name, process, task, began=len(process.steps))
         process.threads[thread] = None
         return thread
+
+    def _note_end(self) -> None:
+        """Remember where the running thread has ended. It must not take the state's lock with it."""
+        me = self.me
+        process = me.process
+        if me.locks and process.guards and me.is_guarded() and not me.task.doomed:
+            *takes, _ = explain.holding(me)
+            why = f"{me.name} ends without releasing the lock that it took in line {takes[0].lines[-1][1]}. Use `with`."
+            self.fail(Mistake(why, [*takes, self.note(kind.DONE, "ends, and still holds the lock", lines=())]))
+        if process.state is not None:
+            state = vars(process.state)
+            words = f"has ended, as {state['role'].value} in term {state['current_term']}"
+        else:
+            words = "has ended at once"
+        if me.name not in process.ended or process.ended[me.name].thread is not me:  # else it has raised an error
+            process.ended[me.name] = Step(me, me.last_lines, kind.DONE, words, "", ())
 
     # Waiting
 
@@ -171,6 +194,8 @@ class World:
         me = self.me
         was_fresh, me.is_fresh, me.saw_the_end = me.is_fresh, False, False
         role = me.process.state and vars(me.process.state)["role"]
+        if role and not was_fresh and not me.locks:
+            self._maybe_delay_timeout(lines)
         if was_fresh or not role or (is_waking and role is not Role.LEADER):
             return
         place = lines, role.value
@@ -188,6 +213,18 @@ class World:
             self.partitioned = {me.process.name}
             self.scheduler.park("the end of a stall", 60 * MILLISECOND if me.locks else None)
 
+    def _maybe_delay_timeout(self, lines: tuple[Line, ...]) -> None:
+        """Note a place on the way from a timeout to its election, and stop the running thread if that is the trap."""
+        process, now_ns = self.me.process, self.scheduler.now_ns
+        if process.passed_ns != now_ns:
+            process.passed, process.passed_ns = [], now_ns
+        process.passed.append(lines)
+        if lines == self.timeout_trap:
+            self.held_timeouts.append(
+                (now_ns, Step(self.me, lines, kind.WAIT, "has timed out, and is delayed", "", ()))
+            )
+            self.scheduler.park("the end of a stall")
+
     # The state
 
     def read(self, field: str, fields: dict[str, Any]) -> None:
@@ -197,7 +234,7 @@ class World:
             me.has_read.update(("role", "current_term", "log", "commit_index", field))
         else:
             self._interrupt(me)
-            if me.process.guards and sys._getframe(2).f_code.co_name in ("vote_request", "append_entries_request"):
+            if me.process.guards and sys._getframe(2).f_code.co_name in _MAKE_REQUESTS:
                 self._suspect_request(me)
         if field == "voted_for":
             self.note(kind.READ, f"sees voted_for = {fields[field]}", field)
@@ -222,6 +259,24 @@ class World:
                 self.suspicions["race"] = process, Mistake(text, explain.race(other, step), ["T1"])
         if me not in process.writers:
             process.writers.append(me)
+            self._compare_locks(step)
+
+    def _compare_locks(self, write: Step) -> None:
+        """Suspect a change without the lock that other threads take for theirs, even if no two overlap in this run."""
+        process, locks = write.thread.process, frozenset(write.locks)
+        for (their_locks, name), theirs in process.changes.items():
+            is_apart = (locks or their_locks) and locks.isdisjoint(their_locks) and name != write.thread.name
+            if is_apart and "unlocked" not in self.suspicions:
+                self.suspicions["unlocked"] = process, explain._without_the_lock(theirs, write)
+        process.changes[locks, write.thread.name] = write
+
+    def _change_role(self, before: Role, after: Role) -> None:
+        """Note that the running thread has just changed the role. Fail unless Fig. 4 has an arrow for that."""
+        process = self.me.process
+        if (before, after) in _NO_ARROWS:
+            self.fail(explain._wrong_change_of_role(self.me, before.value, after.value))
+        if after is Role.CANDIDATE and process.passed_ns == self.scheduler.now_ns and not self.timeout_places:
+            self.timeout_places = set(process.passed)
 
     def _suspect_request(self, me: ServerThread) -> None:
         """Note that a thread makes a request without the lock that others take. A peek at one field can be harmless."""
@@ -261,7 +316,10 @@ class World:
 def mix_in(mixin: type, value: Any) -> None:
     """Make `value` an instance of `mixin` too, whichever subclass the server has chosen."""
     if not isinstance(value, mixin):
-        value.__class__ = type(type(value).__name__, (mixin, type(value)), {})
+        own = type(value)
+        # A copy or a pickle gets the server's own class, since ours is made here and has no name to be found by.
+        methods = {"__reduce_ex__": lambda self, protocol: (object.__new__, (own,), dict(vars(self)))}
+        value.__class__ = type(own.__name__, (mixin, own), methods)
 
 
 def mistake_of(finding: Finding) -> Mistake:
@@ -294,6 +352,8 @@ def watched(field: str) -> Any:
         thread = world.threads.get(world.scheduler.current)
         if thread and field not in thread.has_read and not world.looking_for and is_watched(state):
             world.read(field, state.__dict__)
+        if field == "current_term" and sys._getframe(1).f_code.co_name in _MAKE_REQUESTS and is_watched(state):
+            world.note(kind._REQUEST, "makes a new request")
         return state.__dict__[field]
 
     def set_(state: Any, value: Any) -> None:
@@ -303,6 +363,8 @@ def watched(field: str) -> Any:
                 mix_in(WatchedLog, value)
             elif value is Role.LEADER:
                 World.current.states.note_votes(state)
+            if field == "role":
+                World.current._change_role(vars(state)["role"], value)
         vars(state)[field] = value
 
     return property(get, set_)
@@ -312,6 +374,20 @@ class WatchedState(State):
     """The state of a running server."""
 
     role, current_term, voted_for, log, commit_index = map(watched, explain.FIELDS)
+
+    @property
+    def leader_id(self) -> Any:
+        """The leader. A follower sets it whenever it hears from that leader."""
+        return vars(self)["leader_id"]
+
+    @leader_id.setter
+    def leader_id(self, leader: Any) -> None:
+        world = World.current
+        thread = world.threads.get(world.scheduler.current)
+        if thread is not None and thread.process.state is self and leader not in (None, self.id):
+            heard = Step(thread, world.lines(), kind.READ, f"hears from the leader {leader}", "", tuple(thread.locks))
+            thread.process.heard = world.scheduler.now_ns, heard
+        vars(self)["leader_id"] = leader
 
 
 class WatchedLog(Log):
