@@ -193,7 +193,7 @@ NAMED = {
         "            return False\n        self.changed.release()\n",
     ),
     "a candidate that joins all its voters": (
-        "/run_elections waits for the end of n1/campaign(n3)",
+        "but a majority must be enough",
         TERMS,
         "                for peer in self.state.peers:\n"
         "                    Thread(target=self.campaign, args=[peer, election.vote_request(self.state)]).start()\n"
@@ -230,6 +230,53 @@ NAMED = {
         TIMERS,
         "if generation != self.generation:",
         "if False:",
+    ),
+    "a Timer that is not started again for a candidate": (
+        "here, and has not started an election since",
+        TIMERS,
+        "            self.reset_timer()\n            if self.state.role is Role.LEADER:\n",
+        "            if self.state.role is Role.LEADER:\n                self.reset_timer()\n",
+    ),
+    "a peer that stays busy after a failed call": (
+        "is a leader, but has not called",
+        QUEUES,
+        "        self.busy.discard(peer)\n",
+        "        if reply:\n            self.busy.discard(peer)\n",
+    ),
+    "a reply before the save": (
+        "replies, although that is not on disk yet",
+        QUEUES,
+        "        self.persist()\n        answer.put(reply)",
+        "        answer.put(reply)",
+    ),
+    "a put that only sleeps": (
+        "and commit_index is",
+        FIRST,
+        f"{PUT_WAITS}                self.changed.wait()",
+        "self.changed.wait_for(lambda: False, 0.1)",
+    ),
+    "no fsync": ("never called `os.fsync` for this file", FIRST, "os.fsync(self.file.fileno())", "pass"),
+    "no flush": ("Does `flush` come first?", FIRST, "self.file.flush()", "pass"),
+    "a vote that is not read back": (
+        "check what it writes, and how it reads that back",
+        FIRST,
+        "self.state.voted_for, entries = from",
+        "_, entries = from",
+    ),
+    "a vote that is saved only with the next entry": (
+        "replies, although that is not on disk yet",
+        TIMERS,
+        "if not state.is_saved():",
+        "if not state.log.is_saved():",
+    ),
+    "the same timeout everywhere": ("always time out together", FIRST, "random.random()", "0.5"),
+    "a deadline that stays in the past": (
+        "so the votes always come too late",
+        QUEUES,
+        "                self.restart_timer()\n                election",
+        "                election",
+        "timeout=0.025",
+        "timeout=0.001",
     ),
     "a stale timeout in a queue": (
         "a timeout that elapsed before it last heard from its leader",

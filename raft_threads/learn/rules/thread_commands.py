@@ -38,14 +38,8 @@ def sheet(rule: ThreadRule) -> list[str]:
     code = ["", f"{place.path}, line {place.line}", "", *indented(place.text), ""]
     step = ["To step through it:", f"{MARGIN}{hint('step', rule.id)}", ""]
     lost = wrapped(f"{rule.does} {rule.loses} is violated.")
-    return [
-        *statement(rule),
-        *code,
-        *(step if is_project() else []),
-        "Without it:",
-        *lost,
-        f"{MARGIN}{hint('break', rule.id)}",
-    ]
+    without = ["Without it:", *lost, f"{MARGIN}{hint('break', rule.id)}"]
+    return [*statement(rule), *code, *(step if is_project() else []), *without]
 
 
 def difference(rule: ThreadRule) -> list[str]:

@@ -108,6 +108,14 @@ def test_where_the_tests_are_not_installed_one_line_says_so(monkeypatch, capsys)
     assert capsys.readouterr().err.count("\n") == 1
 
 
+def test_where_the_tests_are_not_installed_a_rule_of_threads_does_not_suggest_step(monkeypatch, say):
+    monkeypatch.setattr("raft_threads.learn.rules.thread_commands.is_project", lambda: False)
+
+    sheet = say("run_demo.py rule T2").out
+
+    assert "break T2" in sheet and "step T2" not in sheet
+
+
 @pytest.mark.parametrize("line", ["l", "list 3", "p state", "cluster.show()", "_pdbcmd_print_frame_status"])
 def test_back_types_no_command_again_that_only_looks(line):
     assert not changes_something(line)

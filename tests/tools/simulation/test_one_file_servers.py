@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from one_file_servers import CORRECT, FIRST, SUBCLASSES, TIMERS, WRONG, program
+from one_file_servers import CORRECT, FIRST, NAMED, SUBCLASSES, TIMERS, WRONG, program
 
 from raft_threads.learn.simulation.one_file import watchdog, world
 from raft_threads.learn.simulation.one_file.command import report_on
@@ -17,6 +17,7 @@ from raft_threads.learn.simulation.one_file.run import Run
 ROOT = Path(__file__).parents[3]
 # These are found within a few virtual seconds. The rule book's own mistakes are in test_rules_of_threads.py.
 QUICK = ("term not checked after the wait", "no notification", "a Lock taken twice", "the wrong condition notified")
+QUICKLY_NAMED = ("a return without releasing the lock", "a leader that starts an election", "a thread that raises")
 ELECTS = "election.begin_election(self.state)"
 
 
@@ -35,6 +36,16 @@ def test_a_mistake_is_found_within_32_seeds_and_fits_on_a_screen(name):
     report = next(report for seed in range(32) if (report := report_on(wrong, seed)).caption)
     assert "".join(report.rules).startswith(rule), report.caption
     assert len(report.lines()) <= 23 and max(map(len, report.lines())) <= 104
+
+
+@pytest.mark.parametrize(
+    "name", [each if each in QUICKLY_NAMED else pytest.param(each, marks=pytest.mark.soak) for each in NAMED]
+)
+def test_a_report_names_the_line_or_thread_to_fix(name):
+    words, *server = NAMED[name]
+    wrong = program(*server)
+    report = next(report for seed in range(32) if (report := report_on(wrong, seed)).caption)
+    assert words in " ".join(" ".join(report.lines()).split())
 
 
 @pytest.mark.parametrize("name", [TIMERS, SUBCLASSES])

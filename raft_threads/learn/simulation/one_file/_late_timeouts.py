@@ -49,9 +49,19 @@ def until_a_candidate_has_won(run: Run, place: tuple[Line, ...]) -> None:
 
     if run.run_until(candidates, 2 * run.timeout, puts=False):
         first = candidates()[0]
+        must_try_again(run, first)
         wait_for_timeouts(run, place)
         run.partition()
         run.run_until(lambda: run.states.latest[first].leads(), run.timeout / 2, puts=False)
+
+
+def must_try_again(run: Run, candidate: str) -> None:
+    """Fail unless a candidate that gets no votes starts another election. Three servers rarely split the vote."""
+    term = run.term(candidate)
+    if not run.run_until(lambda: run.term(candidate) > term, run._patience(), puts=False):
+        others = set(run.servers) - {candidate}
+        sentence = f"{candidate} gets no votes, but doesn't try again."
+        run.fail(_stalls.hang(run.running.values(), others, sentence, run._recent()))
 
 
 def wait_for_timeouts(run: Run, place: tuple[Line, ...]) -> None:

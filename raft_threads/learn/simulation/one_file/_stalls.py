@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Iterable, Sequence
-from typing import Any, Callable, Optional
+from typing import Any, Callable, NamedTuple, Optional
 
 from raft_threads.learn.simulation.one_file import records as kind
 from raft_threads.learn.simulation.one_file.explain import (
@@ -17,17 +18,25 @@ from raft_threads.learn.simulation.one_file.explain import (
 )
 from raft_threads.learn.simulation.one_file.records import Process, ServerThread, Step
 from raft_threads.learn.simulation.policies import MILLISECOND
+from raft_threads.state import Role
 
 # The most threads in a picture.
 MOST_LANES = 6
 
 
+class Recent(NamedTuple):
+    """From when on something counts as recent, and each time that a thread has called a peer."""
+
+    since_ns: int = 0
+    calls: Sequence[tuple[int, Step]] = ()
+
+
 class Stall:
     """The servers of a cluster that is stuck. Those that are `away` are down or partitioned off."""
 
-    def __init__(self, processes: Iterable[Process], away: set[str]) -> None:
+    def __init__(self, processes: Iterable[Process], away: set[str], recent: Recent) -> None:
         everyone = list(processes)
-        self.away = away
+        self.away, self.recent = away, recent
         self.connected = [process for process in everyone if process.name not in away]
         # For each thread that waits: where it took its locks, and last of all where it waits.
         self.waits: dict[ServerThread, list[Step]] = {}
@@ -36,6 +45,10 @@ class Stall:
                 steps = holding(thread)
                 if steps and steps[-1].kind in WAITS:
                     self.waits[thread] = steps
+
+    def recent_elections(self, process: Process) -> list[int]:
+        """Return when a server has started its recent elections."""
+        return [when_ns for when_ns, _ in process.elections if when_ns > self.recent.since_ns]
 
     def longest_chain(self) -> list[ServerThread]:
         """Return the most telling threads that wait for one another, beginning with one that waits for a lock."""
@@ -179,7 +192,7 @@ def _has_changed_the_state(thread: ServerThread) -> bool:
 def a_change_has_notified_no_thread(stall: Stall) -> Optional[Mistake]:
     """Does a thread sleep without a time limit, although the state has changed since without a notification? (T6)"""
     for thread, steps in stall.waits.items():
-        if thread.task.wakes_by_itself or steps[-1].kind != kind.WAIT or thread.joins:
+        if thread.task.wakes_by_itself or not (thread.waits_on and thread.waits_on.is_theirs):
             continue
         shown = list(lost_wake_up(thread).steps)
         if len(shown) > 1 and not any(step.kind == kind.NOTIFY for step in shown):
@@ -187,7 +200,61 @@ def a_change_has_notified_no_thread(stall: Stall) -> Optional[Mistake]:
     return None
 
 
-# A lock that nobody can get stops everything else, so those questions come first.
+def elections_follow_each_other_too_fast(stall: Stall) -> Optional[Mistake]:
+    """Does a candidate start its next election before any vote can arrive?"""
+    for process in stall.connected:
+        times = stall.recent_elections(process)
+        if len(times) > 10 and (pause_ms := (times[-1] - times[0]) // len(times) // MILLISECOND) < 20:
+            why = f"{process.name} starts an election every {pause_ms} ms, so the votes always come too late."
+            return Mistake(why, last_election(process), ["F2.Candidates.1.3"])
+    return None
+
+
+def the_servers_time_out_together(stall: Stall) -> Optional[Mistake]:
+    """Do all servers run for election again and again, each time at the same moment? (§5.2)"""
+    rounds = [stall.recent_elections(process)[-3:] for process in stall.connected]
+    if len(rounds) < 2 or any(len(times) < 3 for times in rounds):
+        return None
+    if any(max(times) - min(times) > 10 * MILLISECOND for times in zip(*rounds)):
+        return None
+    why = "The servers always time out together, and split the vote. Does each draw its own random timeout?"
+    return Mistake(why, last_election(stall.connected[0]))
+
+
+def no_server_starts_an_election(stall: Stall) -> Optional[Mistake]:
+    """Is there no leader, and has the server with the best log been a follower or candidate for long, in silence?"""
+    if any(_leads(process) for process in stall.connected):
+        return None
+    best = max(stall.connected, key=lambda process: (process.state.log.last_term, process.state.log.last_index))
+    when_ns, position = best.last_move
+    if when_ns > stall.recent.since_ns:
+        return None
+    role = best.state.role.value
+    if not when_ns:
+        return Mistake(f"{best.name} never starts an election.", doings(best), ["F2.Followers.2"])
+    why = f"{best.name} became a {role} here, and has not started an election since. Does its election timer still run?"
+    rule = "F2.Candidates.4" if role == "candidate" else "F2.Followers.2"
+    return Mistake(why, _changes_of_the_term(best.steps, position), [rule])
+
+
+def a_server_has_stopped_calling_a_peer(stall: Stall) -> Optional[Mistake]:
+    """Has a leader, or a candidate where none leads, sent nothing to one of the others for long?"""
+    callers = list(filter(_leads, stall.connected)) or list(filter(stall.recent_elections, stall.connected))
+    for caller, peer in itertools.product(callers, stall.connected):
+        calls = _calls_between(caller, peer.name, stall.recent.calls)
+        if calls and calls[-1][0] < stall.recent.since_ns:
+            last = calls[-1][1]
+            now = [step for step in stall.waits.get(last.thread, [])[-1:] if step.kind != kind.CALL]
+            why = f"{caller.name} is a {caller.state.role.value}, but has not called {peer.name} since this call."
+            return Mistake(f"{why} Does each peer get requests, also after a failed call?", [last, *now])
+    return None
+
+
+def _leads(process: Process) -> bool:
+    return process.state is not None and process.state.role is Role.LEADER
+
+
+# A lock that no thread can get stops everything else, so those questions come first.
 DIAGNOSES: Sequence[Callable[[Stall], Optional[Mistake]]] = (
     a_lock_was_not_released,
     a_lock_is_held_during_a_call,
@@ -197,12 +264,16 @@ DIAGNOSES: Sequence[Callable[[Stall], Optional[Mistake]]] = (
     a_network_error_has_ended_a_thread,
     a_lasting_thread_has_ended,
     a_change_has_notified_no_thread,
+    elections_follow_each_other_too_fast,
+    the_servers_time_out_together,
+    no_server_starts_an_election,
+    a_server_has_stopped_calling_a_peer,
 )
 
 
-def hang(processes: Iterable[Process], away: set[str], sentence: str) -> Mistake:
+def hang(processes: Iterable[Process], away: set[str], sentence: str, recent: Recent = Recent()) -> Mistake:
     """Return `sentence` with the first diagnosis that fits. If none does, the mistake has no steps."""
-    stall = Stall(processes, away)
+    stall = Stall(processes, away, recent)
     for diagnose in DIAGNOSES:
         found = diagnose(stall)
         if found is not None:
@@ -216,12 +287,12 @@ def doings(process: Process) -> list[Step]:
     running = {thread.name for thread in process.threads}
     ended = [step for name, step in process.ended.items() if name not in running and not _only_answers(step.thread)]
     by_line = {step.lines: step for step in (*waits, *ended) if step.lines}
-    return sorted(by_line.values(), key=lambda step: _only_answers(step.thread))
+    return sorted(by_line.values(), key=lambda step: _only_answers(step.thread))[:MOST_LANES]
 
 
 def _only_answers(thread: ServerThread) -> bool:
-    """Return whether a thread answers one request or client. Such a thread is meant to end, and says the least."""
-    return bool(thread.caller) or thread.name.endswith("/put")
+    """Return whether a thread answers one request or client, or starts the server. Such a thread is meant to end."""
+    return bool(thread.caller) or thread.name.endswith(("/put", "/main"))
 
 
 # An election that was not needed
@@ -239,8 +310,9 @@ def needless_election(follower: Process, leader: Process, away: str, calls: Sequ
         return Mistake(f"{sentence} A heartbeat did not restart its timer.", election, ["F2.Followers.2"])
     sentence += f" {leader.name} sent it nothing for {(ended - began) // MILLISECOND} ms"
     waits = [call for when, call in _calls_between(leader, away, calls) if when < ended]
+    waits = [call for call in waits if _can_hold_up(call, heartbeat)]
     if not waits:
-        return Mistake(f"{sentence}.", election, ["F2.Leaders.1"])
+        return Mistake(f"{sentence}, and this is what its threads are doing.", doings(leader), ["F2.Leaders.1"])
     wait = max(reversed(waits), key=lambda call: (_holds_the_lock(call), call.thread is heartbeat.thread))
     take = _last_take(wait)
     if _holds_the_lock(wait):
@@ -248,6 +320,12 @@ def needless_election(follower: Process, leader: Process, away: str, calls: Sequ
     shown = [heartbeat._replace(words=f"calls {follower.name}"), wait] if heartbeat.thread is wait.thread else [wait]
     shown = [outermost(step, take) for step in shown]
     return Mistake(f"{sentence}, while it waited for {away}.", [*shown, *election], ["T7"])
+
+
+def _can_hold_up(wait: Step, heartbeat: Step) -> bool:
+    """Return whether a call to one peer can keep the leader from calling another."""
+    is_joined = any(step.kind == kind.WAIT and step.field == wait.thread.name for step in wait.thread.process.steps)
+    return wait.thread is heartbeat.thread or _holds_the_lock(wait) or is_joined
 
 
 def stale_timeout(delay: Step, heard: Step) -> Mistake:
@@ -259,10 +337,14 @@ def stale_timeout(delay: Step, heard: Step) -> Mistake:
 
 
 def last_election(process: Process) -> list[Step]:
-    """Return the steps in which a server last changed its term and role."""
-    steps = process.steps
-    changes = [at for at, step in enumerate(steps) if step.kind == kind.WRITE and step.field in OF_THE_TERM]
-    return [steps[at] for at in section(steps, changes[-1]) if at in changes]
+    """Return the steps in which a server last started an election."""
+    return _changes_of_the_term(process.steps, process.elections[-1][1]) if process.elections else []
+
+
+def _changes_of_the_term(steps: Sequence[Step], position: int) -> list[Step]:
+    """Return what a thread did to the term and the role, while it held the lock around `position`."""
+    own = [steps[at] for at in section(steps, position)]
+    return [step for step in own if step.kind == kind.WRITE and step.field in OF_THE_TERM][-2:]
 
 
 def _calls_between(caller: Process, peer: str, calls: Sequence[tuple[int, Any]]) -> list[tuple[int, Step]]:

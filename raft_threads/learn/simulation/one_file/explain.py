@@ -12,7 +12,7 @@ from typing import NamedTuple, Optional
 from raft_threads.cli.commands import _sentence_of_rule
 from raft_threads.learn.simulation.one_file import records as kind
 from raft_threads.learn.simulation.one_file.picture import LANE, Picture, Row
-from raft_threads.learn.simulation.one_file.records import ServerThread, Step
+from raft_threads.learn.simulation.one_file.records import Process, ServerThread, Step
 from raft_threads.learn.simulation.one_file.rules import SAYS
 from raft_threads.learn.simulation.scheduler import Task
 from raft_threads.server.system.streams import printable
@@ -172,8 +172,8 @@ def _change_that_matters(steps: Sequence[Step], own: list[int], others: list[int
     changes = _of_kind(steps, others, kind.WRITE)
     notifications = _of_kind(steps, others, kind.NOTIFY)
     term_has_changed = any(steps[at].field in OF_THE_TERM for at in changes)
-    if _is_end_of_put(steps[own[-1]]) and notifications and not term_has_changed:
-        return notifications[-1]  # then only its wake-up matters
+    if _is_end_of_put(steps[own[-1]]) and not term_has_changed:
+        return max(notifications, default=None)  # then only its wake-up matters
     # A field that the thread has overwritten without the lock comes first.
     overwritten = {steps[at].field for at in _of_kind(steps, own, kind.WRITE) if not steps[at].locks}
     ranks = sorted(FIELDS, key=lambda field: field not in overwritten)
@@ -201,7 +201,9 @@ def rule_for(steps: Sequence[Step], found: Collision) -> str:
     if not found.retake or set(steps[found.read].locks).isdisjoint(steps[found.change].locks):
         return "T1"
     is_put = not steps[found.acts[-1]].lines
-    if found.gap.keys() & {kind.CALL, kind.SLEEP} or (kind.WAIT in found.gap and is_put and steps[found.change].field):
+    if found.gap.keys() & {kind.CALL, kind.SLEEP}:
+        return "T4"
+    if is_put and steps[found.change].field and found.gap.keys() & {kind.WAIT, kind.WRITE}:
         return "T4"
     if kind.WAIT not in found.gap:
         return "T2"
@@ -287,6 +289,17 @@ def _without_the_lock(earlier: Step, later: Step) -> Mistake:
     return Mistake(f"{sentence} {why}", [*takes[-1:], careful, careless], ["T1"])
 
 
+def _not_committed(command: str, process: Process) -> Mistake:
+    """Return that `put` has returned True too early, or for an entry that is gone."""
+    sentence = f"put({command!r}) returns True, but no server has committed it."
+    state = vars(process.state)
+    for entry in state["log"].all_entries():
+        if command.encode() in entry.command:
+            why = f"It is entry {entry.index}, and commit_index is {state['commit_index']}."
+            return Mistake(f"{sentence} {why}", rules=["F2.Leaders.2"])
+    return Mistake(f"{sentence} It is not in {process.name}'s log, so compare the entry's term.")
+
+
 def alone(thread: ServerThread, mistake: Mistake) -> Mistake:
     """Return `mistake` with what `thread` did last."""
     steps, start = thread.process.steps, max(takes_of(thread), default=0)
@@ -325,10 +338,12 @@ def deadlock(threads: Mapping[Task, ServerThread], task: Task) -> Mistake:
 
 
 def lost_wake_up(thread: ServerThread, what: str = "sleeps on, although what it waits for is true") -> Mistake:
-    """Return where `thread` waits, and the last change of the state since."""
+    """Return where `thread` waits, and the change of the state that should have woken it."""
     steps, own = thread.process.steps, steps_of(thread)[-1:]
     since = range(max(own, default=0), len(steps))
     changes = (_of_kind(steps, since, kind.WRITE) if own else []) or _of_kind(steps, since, kind.NOTIFY)
+    if thread.waits_for is None:  # we don't know what it waits for, and a new term is the easiest to forget
+        changes = [at for at in changes if steps[at].field in OF_THE_TERM][:1] or changes
     theirs = section(steps, changes[-1]) if changes else []
     shown = [steps[at] for at in own]
     shown += [steps[at] for at in theirs if steps[at].kind not in (kind.READ, kind._REQUEST, kind.BLOCK, kind.WAIT)]

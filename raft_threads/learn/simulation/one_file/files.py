@@ -11,6 +11,7 @@ import pathlib
 from contextlib import suppress
 from typing import Any, Callable, Optional
 
+from raft_threads.learn.simulation.one_file.records import DONE, Step
 from raft_threads.learn.simulation.one_file.world import World
 from raft_threads.learn.simulation.policies import MILLISECOND
 from raft_threads.server.system.platforms import SYNCED_WRITES
@@ -34,6 +35,11 @@ class Disk:
         self._synced: dict[int, Any] = {}
         self._files: list[Any] = []
         self.descriptors: set[int] = set()
+        # To explain a loss, by inode: where a file was last opened, and its size at the last `fsync` with that step.
+        self._opened: dict[int, Step] = {}
+        self._last_sync: dict[int, tuple[int, Step]] = {}
+        # Why the last crash took back what the server had not even begun to sync, and the step to blame.
+        self._neglect: Optional[tuple[str, Step]] = None
 
     def inside(self, path: Any) -> Any:
         """Return where `path` is on this disk. Folders that exist on the real disk exist here too, but are empty."""
@@ -72,6 +78,7 @@ class Disk:
         self._files = [*(each for each in self._files if not each.closed), file]
         if is_new:  # it may have the inode of a deleted file
             self._synced.pop(os.fstat(file.fileno()).st_ino, None)
+        self._opened[os.fstat(file.fileno()).st_ino] = _step("opens the file")
         return file
 
     def open_descriptor(self, path: Any, flags: int, mode: int = 0o777) -> int:
@@ -90,7 +97,9 @@ class Disk:
     def sync(self, file: Any) -> None:
         """Make a file's present content durable. That takes a while, and other threads run in the meantime."""
         world, me = World.current, World.current.me
-        inode = os.fstat(file if isinstance(file, int) else file.fileno()).st_ino
+        status = os.fstat(file if isinstance(file, int) else file.fileno())
+        inode = status.st_ino
+        self._last_sync[inode] = status.st_size, _step("syncs the file")
         world.end_step(unless_guarded=True)
         if me in me.process.writers:
             world.states.being_saved[me.process.name] = world.states.box_of(me.process.name, me.process.state)
@@ -104,9 +113,43 @@ class Disk:
         while self._files or self.descriptors:
             with suppress(OSError):
                 self._files.pop().close() if self._files else os.close(self.descriptors.pop())
+        self._neglect = None
         for inode, path in self._by_inode().items():
             if self._synced.get(inode, b"") is not None:
+                self._neglect = self._neglect or self._neglect_of(inode, path.stat().st_size)
                 path.write_bytes(self._synced.get(inode, b""))
+
+    def _neglect_of(self, inode: int, size: int) -> Optional[tuple[str, Step]]:
+        if inode in self._last_sync:
+            size_then, sync = self._last_sync[inode]
+            return (
+                ("It wrote more than this `fsync` found. Does `flush` come first?", sync) if size > size_then else None
+            )
+        if inode in self._opened and size > len(self._synced.get(inode, b"")):
+            return "It never called `os.fsync` for this file, so the crash took back what it wrote.", self._opened[
+                inode
+            ]
+        return None
+
+
+def _real_file_in(folder: str, path: str) -> Optional[str]:
+    """Return the real file in the server's `folder` that `path` means, such as its settings; None if there is none.
+
+    A file with a server's name or a number in its path may be the state of a real run, and stays hidden, unless the
+    module reads it before it knows which server it is.
+    """
+    world = World.current
+    for real in (os.path.abspath(path), os.path.join(folder, path)):
+        name = real.removeprefix(folder + os.sep)
+        is_of_one_server = any(map(str.isdigit, name)) or any(server in name for server in world.servers)
+        if name != real and os.path.isfile(real) and (world.me.process.is_loading or not is_of_one_server):
+            return real
+    return None
+
+
+def _step(words: str) -> Step:
+    world = World.current
+    return Step(world.me, world.lines(), DONE, words, "", tuple(world.me.locks))
 
 
 def disk() -> Disk:

@@ -9,6 +9,8 @@ import importlib.util
 import inspect
 import io
 import logging
+import logging.config  # so that our copy of `logging` has its submodules
+import logging.handlers
 import os
 import pathlib
 import random
@@ -266,6 +268,7 @@ def stand_ins() -> dict[str, Any]:
     simulated = new_module("threading", names)
     for name in ("Semaphore", "BoundedSemaphore"):
         setattr(simulated, name, type(name, (threads.AsLock, getattr(simulated, name)), {}))
+    vars(simulated)["Timer"] = type("Timer", (threads._AsTimer, simulated.Timer), {})
 
     clocks = {"monotonic": threads.monotonic, "perf_counter": threads.monotonic}
     clocks["time"] = lambda: EPOCH + threads.monotonic()

@@ -52,6 +52,9 @@ class Process(Group):
         self.ended: dict[str, Step] = {}
         # When it last heard from its leader, and in which step.
         self.heard: Optional[tuple[int, Step]] = None
+        # As times and positions among its steps: its last change of role or election, and each of its elections.
+        self.last_move = (0, 0)
+        self.elections: list[tuple[int, int]] = []
         # The places where its threads could have been held back at the instant `passed_ns`.
         self.passed: list[tuple[Line, ...]] = []
         self.passed_ns = 0

@@ -13,11 +13,11 @@ from typing import Any, Callable, Optional
 
 from raft_threads.learn.checks.states import ServerState
 from raft_threads.learn.simulation.debuggers import debugger_behind, known_at_every_prompt
-from raft_threads.learn.simulation.one_file import _late_timeouts, _stalls, explain
+from raft_threads.learn.simulation.one_file import _late_timeouts, _stalls, _watched, explain
 from raft_threads.learn.simulation.one_file import records as kind
 from raft_threads.learn.simulation.one_file._outside import keep_servers_inside
 from raft_threads.learn.simulation.one_file.explain import Mistake
-from raft_threads.learn.simulation.one_file.files import Disk
+from raft_threads.learn.simulation.one_file.files import Disk, _real_file_in
 from raft_threads.learn.simulation.one_file.imports import Program
 from raft_threads.learn.simulation.one_file.records import Process, ServerThread
 from raft_threads.learn.simulation.one_file.sockets import wake_receivers
@@ -73,7 +73,7 @@ class Run(World):
                 stack.enter_context(unlogged())
             try:
                 self.begin()
-                faults = [self.lose_follower, self.crash, self.lose_leader, self.crash, self.pause_network]
+                faults = [self.lose_follower, self.crash, self.lose_leader, self._crash_a_voter, self.pause_network]
                 holds = [partial(self.hold_back, of_leader) for of_leader in (True, False)]
                 for part in (holds[0], faults[self.seed % len(faults)], holds[1]):
                     part()
@@ -104,7 +104,8 @@ class Run(World):
 
     def start(self, name: str, main: Optional[Callable[[Any], None]] = None) -> None:
         """Execute the file in a new process, and make its server; or else call `main` with the module."""
-        disk = self.disks[name] = self.disks.get(name) or Disk(f"{self.folder}/{len(self.disks)}", self._beside)
+        beside = partial(_real_file_in, os.path.dirname(self.program.path))
+        disk = self.disks[name] = self.disks.get(name) or Disk(f"{self.folder}/{len(self.disks)}", beside)
         process = self.running[name] = Process(name, self.dice(f"{name} at {self.scheduler.now_ns}"), disk)
 
         def make_server(module: Any) -> None:
@@ -120,6 +121,12 @@ class Run(World):
         )
         self.starting.append(thread)
 
+    def watch(self, process: Process, server: Any) -> None:
+        """Check the state with which a server has started, and watch each use of it from now on."""
+        super().watch(process, server)
+        _watched.mix_in(_watched.WatchedLog, server.state.log)
+        _watched.mix_in(_watched.WatchedState, server.state)
+
     def read_ports(self, module: Any) -> None:
         """Take the servers' names from the file."""
         ports = getattr(module, "PORTS", None)
@@ -127,20 +134,6 @@ class Run(World):
             defines = "it must define `Server(name)`, and `PORTS` with 3 to 9 names, as first_server.py does"
             self.refuse(f"{defines}, keep its state in a raft_threads.state.State, {_NEEDS}")
         self.name_servers(list(ports))
-
-    def _beside(self, path: str) -> Optional[str]:
-        """Return the real file in the server's folder that `path` means, such as its settings; None if there is none.
-
-        A file with a server's name or a number in its path may be the state of a real run, and stays hidden, unless the
-        module reads it before it knows which server it is.
-        """
-        folder = os.path.dirname(self.program.path)
-        for real in (os.path.abspath(path), os.path.join(folder, path)):
-            name = real.removeprefix(folder + os.sep)
-            is_of_one_server = any(map(str.isdigit, name)) or any(server in name for server in self.servers)
-            if name != real and os.path.isfile(real) and (self.me.process.is_loading or not is_of_one_server):
-                return real
-        return None
 
     def wait_for_start(self) -> None:
         """Wait until the servers that are starting have started."""
@@ -161,7 +154,7 @@ class Run(World):
                 self.acknowledged += 1
                 if not self.states.is_committed(command):
                     self.note(kind.DONE, "put returns True")
-                    self.blame(Mistake(f"put({command!r}) returns True, but no server has committed it."), thread.began)
+                    self.blame(explain._not_committed(command, process), thread.began)
 
         thread = self.spawn(process, "put", client, thread_failed)
         self.puts.append(thread)
@@ -209,13 +202,13 @@ class Run(World):
 
     def must(self, holds: Callable[[], Any], problem: str) -> None:
         """Fail with who waits for whom, unless `holds()` soon."""
-        if not self.run_until(holds, PATIENCE * self.timeout):
-            self.fail(self.hang(problem.format(f"{round(PATIENCE * self.timeout, 1):g} s")))
+        if not self.run_until(holds, self._patience()):
+            self.fail(self.hang(problem.format(f"{round(self._patience(), 1):g} s")))
 
     def hang(self, sentence: str) -> Mistake:
         """Explain why the cluster is stuck."""
         away = self.partitioned | (set(self.servers) - self.running.keys())
-        mistake = _stalls.hang(self.running.values(), away, sentence)
+        mistake = _stalls.hang(self.running.values(), away, sentence, self._recent())
         if mistake.steps:
             return mistake
         best = max((now for now in self.states.latest.values() if now.server not in away), key=rank)
@@ -226,8 +219,14 @@ class Run(World):
             why = f"No server leads. {best.server} is a candidate in term {best.term}, with votes from {listed(votes)}"
         else:
             why = f"No server leads or runs for election. {best.server} is a follower in term {best.term}"
-        threads = _stalls.doings(self.running[best.server])[: _stalls.MOST_LANES]
+        threads = _stalls.doings(self.running[best.server])
         return Mistake(f"{sentence} {why}, and this is what its threads are doing.", threads)
+
+    def _patience(self) -> float:
+        return PATIENCE * self.timeout
+
+    def _recent(self) -> _stalls.Recent:
+        return _stalls.Recent(self.scheduler.now_ns - round(self._patience() / 2 * SECOND), self.calls)
 
     def must_commit(self, when: str) -> None:
         """Fail unless clients get answers."""
@@ -378,6 +377,20 @@ class Run(World):
         self.fsync_ms[victim] = 60
         self.put(self.running[self.leader()])
         self.run_for(0.03)
+        self._crash_and_restart(victim)
+
+    def _crash_a_voter(self) -> None:
+        """Crash a server whose vote has just been counted, before it has saved anything else."""
+        leader = self.leader()
+        others = [name for name in self.servers if name != leader]
+        self.fsync_ms.update(dict.fromkeys(others, 20))
+        self.partition(leader)
+        self.run_until(lambda: self.leader() != leader and self.states.latest[self.leader()].leads(), 4 * self.timeout)
+        self.fsync_ms.update(dict.fromkeys(others, 2))
+        self.partition()
+        self._crash_and_restart(self.luck.choice([name for name in others if name != self.leader()]))
+
+    def _crash_and_restart(self, victim: str) -> None:
         process = self.running.pop(victim)
         self.scheduler.kill(process)
         process.disk.crash()
@@ -393,7 +406,7 @@ class Run(World):
     def end(self) -> None:
         """Fail if a `put` never returns, or if a rule was broken without harm."""
         puts = list(self.puts)
-        if not self.run_until(lambda: all(each.task.done for each in puts), PATIENCE * self.timeout):
+        if not self.run_until(lambda: all(each.task.done for each in puts), self._patience()):
             stuck = next(each for each in puts if not each.task.done)
             self.fail(explain.lost_wake_up(stuck, "never returns, although the cluster has long gone on"))
         for lock, (process, mistake) in self.suspicions.items():

@@ -14,6 +14,8 @@ from raft_threads.learn.simulation.one_file.threads import nanoseconds
 from raft_threads.learn.simulation.one_file.world import World
 from raft_threads.learn.simulation.policies import MILLISECOND
 
+_PERSISTENT = ("current_term", "voted_for", "log")
+
 
 class End:
     """One end of a connection, as the system keeps it. It outlives its Socket, so that bytes in flight arrive."""
@@ -159,6 +161,7 @@ class Socket:
                 raise BrokenPipeError(errno.EPIPE, "Broken pipe")
             if sent:
                 self.end.send(sent)
+                _note_if_unsaved(world)
         return len(sent)
 
     def sendall(self, data: bytes, flags: int = 0) -> None:
@@ -337,3 +340,20 @@ def select(readers: Any, writers: Any, errors: Any, timeout: Optional[float] = N
 
     wait_until(lambda: writers or readable(), timeout)
     return readable(), list(writers), []
+
+
+def _note_if_unsaved(world: World) -> None:
+    """Remember a reply that leaves before the state is on disk. It explains a promise that a restart has lost."""
+    me = world.me
+    if not me.caller or me.process.state is None:
+        return
+    world.looking_for = me
+    is_saved = me.process.state.is_saved()
+    world.looking_for = None
+    changes = (step for step in reversed(me.process.steps) if step.kind == kind.WRITE and step.field in _PERSISTENT)
+    change = None if is_saved else next(changes, None)
+    if change is not None:
+        reply = kind.Step(
+            me, world.lines(), kind.DONE, "replies, although that is not on disk yet", "", tuple(me.locks)
+        )
+        world.early_replies[me.process.name] = [change, reply]

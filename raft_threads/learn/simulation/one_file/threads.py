@@ -153,6 +153,20 @@ class AsLock:
         self.release()
 
 
+class _AsTimer:
+    """Lets a `Timer` be delayed when it has fired, and `cancel` comes too late."""
+
+    def start(self) -> None:
+        self._started_at = World.current.lines()[-1:]
+        super().start()  # type: ignore[misc]
+
+    def run(self: Any) -> None:
+        if not self.finished.wait(self.interval):
+            World.current._maybe_delay_timeout(self._started_at)
+            self.function(*self.args, **self.kwargs)
+        self.finished.set()
+
+
 def _is_bare_acquire(world: World) -> bool:
     """Return whether the running thread calls `acquire` itself, and no `with` will release the lock for it."""
     texts = [world.sources[file][number - 1].strip() for file, number in world.me.lines[-2:]]
@@ -251,7 +265,9 @@ class Thread:
             raise RuntimeError("threads can only be started once")
         world.end_step(unless_guarded=True)
         world.scheduler.point(primitives.START)
-        function = self._target or getattr(self, "function", None) or type(self)
+        function = self._target or getattr(self, "function", None)
+        if getattr(function, "__module__", "queue") == "queue":  # its `put` would look like a client's
+            function = type(self)
         arguments = (getattr(each, "peer", each) for each in (*self._args, self))
         peers = [each for each in arguments if isinstance(each, str) and each in world.servers]
         does = getattr(function, "__name__", "thread").replace("process_request_thread", "answer")
@@ -259,7 +275,7 @@ class Thread:
         label = printable(self.name).removeprefix(f"{world.me.process.name}/")
         self._started = world.spawn(world.me.process, label, self.run, thread_failed)
         self._started.handle, self.ident = self, self._started.task.number  # type: ignore[assignment]
-        if world.me.name.endswith("/main"):
+        if world.me.name.endswith("/main") and not isinstance(self, _AsTimer):
             world.me.process.first_threads.add(self._started.name)
         world.scheduler.point(primitives.START)
 
@@ -270,7 +286,7 @@ class Thread:
             raise RuntimeError("cannot join the current thread, or one that has not started")
         if self.is_alive():
             world.end_step(unless_guarded=True)
-            world.note(kind.WAIT, f"waits for the end of {self.name}")
+            world.note(kind.WAIT, f"waits for the end of {self.name}", self._started.name)
             self._started.task.joiners.append(world.me.task)
             world.me.joins = self._started
             world.scheduler.park(f"the end of {self.name}", None if timeout is None else nanoseconds(timeout))

@@ -20,8 +20,7 @@ from raft_threads.learn.simulation.one_file.explain import Mistake
 from raft_threads.learn.simulation.one_file.records import CannotSimulate, Line, Process, ServerThread, Step
 from raft_threads.learn.simulation.policies import CALM, MILLISECOND, Policy
 from raft_threads.learn.simulation.scheduler import Killed, Scheduler, Task
-from raft_threads.log import Log
-from raft_threads.state import Role, State
+from raft_threads.state import Role
 
 # After so many operations at one instant, a thread is in a busy loop.
 MOST_AT_ONE_INSTANT = 20_000
@@ -68,6 +67,8 @@ class World:
         self.timeout_places: set[tuple[Line, ...]] = set()
         self.timeout_trap: Optional[tuple[Line, ...]] = None
         self.held_timeouts: list[tuple[int, Step]] = []
+        # By server: a change of its state, and a reply that it sent before that change was on disk.
+        self.early_replies: dict[str, list[Step]] = {}
         self.operations = 0
 
     def name_servers(self, names: Sequence[str]) -> None:
@@ -132,7 +133,14 @@ class World:
         if explained is None and (suspicion := self.suspicions.get("race") or self.suspicions.get("unlocked")):
             race = suspicion[1]
             explained = race._replace(sentence=f"{mistake.sentence} Before that, {race.sentence}")
-        self.fail(explained or explain.alone(self.me, mistake))
+        self.fail(explained or self._after_an_early_reply(mistake) or explain.alone(self.me, mistake))
+
+    def _after_an_early_reply(self, mistake: Mistake) -> Optional[Mistake]:
+        """Return `mistake` with its cause, if a leader counts on a server that has replied too early and crashed."""
+        for name, steps in self.early_replies.items():
+            if "F2.State.7" in mistake.rules and steps[0].thread.process is not self.running.get(name):
+                return Mistake(f"{mistake.sentence} {name} had replied, and then crashed.", steps, ["F2.State.3"])
+        return None
 
     def spawn(self, process: Process, label: str, run: Callable[[], Any], failed: Any) -> ServerThread:
         """Start a thread of `process`. If it ends with an exception, call `failed` with that."""
@@ -194,7 +202,7 @@ class World:
         me = self.me
         was_fresh, me.is_fresh, me.saw_the_end = me.is_fresh, False, False
         role = me.process.state and vars(me.process.state)["role"]
-        if role and not was_fresh and not me.locks:
+        if role and lines and not was_fresh and not me.locks:
             self._maybe_delay_timeout(lines)
         if was_fresh or not role or (is_waking and role is not Role.LEADER):
             return
@@ -220,9 +228,8 @@ class World:
             process.passed, process.passed_ns = [], now_ns
         process.passed.append(lines)
         if lines == self.timeout_trap:
-            self.held_timeouts.append(
-                (now_ns, Step(self.me, lines, kind.WAIT, "has timed out, and is delayed", "", ()))
-            )
+            delay = Step(self.me, lines, kind.WAIT, "has timed out, and is delayed", "", ())
+            self.held_timeouts.append((now_ns, delay))
             self.scheduler.park("the end of a stall")
 
     # The state
@@ -273,6 +280,9 @@ class World:
     def _change_role(self, before: Role, after: Role) -> None:
         """Note that the running thread has just changed the role. Fail unless Fig. 4 has an arrow for that."""
         process = self.me.process
+        process.last_move = self.scheduler.now_ns, len(process.steps) - 1
+        if after is Role.CANDIDATE:
+            process.elections.append(process.last_move)
         if (before, after) in _NO_ARROWS:
             self.fail(explain._wrong_change_of_role(self.me, before.value, after.value))
         if after is Role.CANDIDATE and process.passed_ns == self.scheduler.now_ns and not self.timeout_places:
@@ -305,21 +315,22 @@ class World:
                 self.blame(mistake_of(finding))
 
     def watch(self, process: Process, server: Any) -> None:
-        """Check the state with which a server has started, and watch each use of it from now on."""
+        """Check the state with which a server has started, and take it as that server's from now on."""
         for finding in self.states.see_start(self.states.box_of(process.name, server.state)):
-            self.fail(mistake_of(finding))
+            self.fail(self._why_it_was_lost(process, mistake_of(finding)))
         process.server, process.state = server, server.state
-        mix_in(WatchedLog, server.state.log)
-        mix_in(WatchedState, server.state)
 
-
-def mix_in(mixin: type, value: Any) -> None:
-    """Make `value` an instance of `mixin` too, whichever subclass the server has chosen."""
-    if not isinstance(value, mixin):
-        own = type(value)
-        # A copy or a pickle gets the server's own class, since ours is made here and has no name to be found by.
-        methods = {"__reduce_ex__": lambda self, protocol: (object.__new__, (own,), dict(vars(self)))}
-        value.__class__ = type(own.__name__, (mixin, own), methods)
+    def _why_it_was_lost(self, process: Process, mistake: Mistake) -> Mistake:
+        """Return `mistake` with the reason why a server has restarted without something that it had promised."""
+        if process.name not in self.states.latest or not process.disk._opened:
+            return mistake
+        if process.disk._neglect is not None:
+            why, step = process.disk._neglect
+            return mistake._replace(sentence=f"{mistake.sentence} {why}", steps=[step])
+        if process.name in self.early_replies:
+            return mistake._replace(steps=self.early_replies[process.name])
+        why = "All that it wrote was synced, so check what it writes, and how it reads that back."
+        return mistake._replace(sentence=f"{mistake.sentence} {why}", steps=list(process.disk._opened.values())[-1:])
 
 
 def mistake_of(finding: Finding) -> Mistake:
@@ -335,76 +346,3 @@ def outermost_rule() -> Any:
             return frame
         frame = frame.f_back
     return None
-
-
-def watched(field: str) -> Any:
-    """Return a property that tells the world when a server's thread uses `field` of that server's state."""
-
-    def is_watched(state: Any) -> bool:
-        world = World.current
-        thread = world.threads.get(world.scheduler.current)
-        # `logging` calls __repr__ while it holds a real lock, so no other thread may run then.
-        is_own = thread is not None and thread.process.state is state
-        return is_own and sys._getframe(2).f_code.co_name != "__repr__" and not world.is_looking()
-
-    def get(state: Any) -> Any:
-        world = World.current
-        thread = world.threads.get(world.scheduler.current)
-        if thread and field not in thread.has_read and not world.looking_for and is_watched(state):
-            world.read(field, state.__dict__)
-        if field == "current_term" and sys._getframe(1).f_code.co_name in _MAKE_REQUESTS and is_watched(state):
-            world.note(kind._REQUEST, "makes a new request")
-        return state.__dict__[field]
-
-    def set_(state: Any, value: Any) -> None:
-        if vars(state).get(field) != value and is_watched(state):
-            World.current.write(field, f"sets {field} = {getattr(value, 'value', value)}")
-            if field == "log":
-                mix_in(WatchedLog, value)
-            elif value is Role.LEADER:
-                World.current.states.note_votes(state)
-            if field == "role":
-                World.current._change_role(vars(state)["role"], value)
-        vars(state)[field] = value
-
-    return property(get, set_)
-
-
-class WatchedState(State):
-    """The state of a running server."""
-
-    role, current_term, voted_for, log, commit_index = map(watched, explain.FIELDS)
-
-    @property
-    def leader_id(self) -> Any:
-        """The leader. A follower sets it whenever it hears from that leader."""
-        return vars(self)["leader_id"]
-
-    @leader_id.setter
-    def leader_id(self, leader: Any) -> None:
-        world = World.current
-        thread = world.threads.get(world.scheduler.current)
-        if thread is not None and thread.process.state is self and leader not in (None, self.id):
-            heard = Step(thread, world.lines(), kind.READ, f"hears from the leader {leader}", "", tuple(thread.locks))
-            thread.process.heard = world.scheduler.now_ns, heard
-        vars(self)["leader_id"] = leader
-
-
-class WatchedLog(Log):
-    """The log of a running server."""
-
-    def append(self, entry: Any) -> None:
-        """Tell the world, and append `entry`."""
-        self._tell(f"appends entry {entry.index} of term {entry.term}")
-        super().append(entry)
-
-    def delete_from(self, index: int) -> None:
-        """Tell the world, and delete the entries from `index` on."""
-        self._tell(f"deletes entries from {index} on")
-        super().delete_from(index)
-
-    def _tell(self, words: str) -> None:
-        world = World.current
-        if not world.is_looking() and vars(world.me.process.state)["log"] is self:
-            role = vars(world.me.process.state)["role"]
-            world.write("log", words if role is Role.LEADER else f"{words} as a {role.value}")

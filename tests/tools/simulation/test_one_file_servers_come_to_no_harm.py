@@ -1,0 +1,123 @@
+"""`simulate --server` leaves the user's files alone, and blames a server only for its own mistakes."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+from xml.etree import ElementTree
+
+import pytest
+
+from raft_threads.learn.simulation.one_file.imports import FIRST_SERVER
+from raft_threads.learn.simulation.one_file.picture import Picture, Row
+from raft_threads.learn.simulation.one_file.run import Run
+
+ROOT = Path(__file__).parents[3]
+STARTS = "self.read_file()  #"
+ELECTS = "election.begin_election(self.state)"
+
+
+@pytest.fixture
+def simulate(tmp_path, say, monkeypatch):
+    """Simulate first_server.py with an edit, in a folder of its own, until its servers have committed a command."""
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(Run, "hold_back", lambda self, of_leader: None)
+    monkeypatch.setattr(Run, "lose_follower", lambda self: None)
+
+    def simulate(old, new, *options):
+        text = Path(FIRST_SERVER).read_text(encoding="utf-8")
+        assert text.count(old) == 1
+        (tmp_path / "my_server.py").write_text(text.replace(old, new), encoding="utf-8")
+        return say("run_demo.py", "simulate", "--server", "my_server.py", "--seed", 0, *options)
+
+    return simulate
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "import logging; logging.basicConfig(filename='mine.log', filemode='w')",
+        "import gzip; gzip.open('mine.log', 'wb').close()",
+        "import codecs; codecs.open('mine.log', 'w', 'utf-8').close()",
+    ],
+)
+def test_a_file_that_a_server_writes_through_another_module_is_simulated(line, simulate, tmp_path):
+    (tmp_path / "mine.log").write_text("precious")
+    code, _, errors = simulate(STARTS, f"{line}; {STARTS}")
+    assert (code, errors, (tmp_path / "mine.log").read_text()) == (0, "", "precious")
+
+
+@pytest.mark.parametrize(
+    ("line", "harm"),
+    [
+        ("import zipfile; zipfile.ZipFile('mine.log', 'w')", "change the real file mine.log"),
+        ("import logging.handlers as h; h.RotatingFileHandler('mine.log', 'w')", "change the real file"),
+        ("import logging.handlers as h; h.DatagramHandler('127.0.0.1', 0).makeSocket()", "open a real socket"),
+    ],
+)
+def test_a_module_that_we_dont_replace_is_stopped_before_any_harm(line, harm, simulate, tmp_path):
+    (tmp_path / "mine.log").write_text("precious")
+    code, _, errors = simulate(STARTS, f"{line}; {STARTS}")
+    assert (code, errors.count("\n"), (tmp_path / "mine.log").read_text()) == (2, 1, "precious")
+    assert f"my_server.py, line 42: this would {harm}" in errors
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        (ELECTS, f"{ELECTS}; import pickle; pickle.loads(pickle.dumps((self.state.log, self.state)))"),
+        (ELECTS, f"{ELECTS}; import threading; threading.current_thread().setName('timer')"),
+        ("Timing()", "Timing(15, 30, 5)"),
+    ],
+    ids=["pickling the log", "setName", "long timeouts"],
+)
+def test_a_correct_server_with_a_habit_raises_no_alarm(old, new, simulate):
+    code, out, errors = simulate(old, new)
+    assert (code, errors) == (0, ""), out
+
+
+def test_what_the_stand_ins_lack_is_no_mistake_of_the_server(simulate):
+    code, _, errors = simulate(ELECTS, "Thread().native_id")
+    assert code == 2 and "line 56: Thread.native_id can't be simulated" in errors
+
+
+def test_a_server_reads_its_settings_and_a_package_beside_it(simulate, tmp_path):
+    (tmp_path / "config.json").write_text('{"n1": 1, "n2": 2, "n3": 3}')
+    (tmp_path / "mine").mkdir()
+    (tmp_path / "mine" / "__init__.py").write_text("from .settings import load")
+    (tmp_path / "mine" / "settings.py").write_text("import json\ndef load(): return json.load(open('config.json'))")
+    code, out, errors = simulate("TIMING = ", "import mine; PORTS = mine.load(); TIMING = ")
+    assert (code, errors) == (0, ""), out
+
+
+def test_a_missing_file_is_named_as_the_server_wrote_it(simulate):
+    code, _, errors = simulate("TIMING = ", "open('config.json'); TIMING = ")
+    assert code == 2 and errors.endswith("No such file or directory: 'config.json'\n")
+
+
+def test_a_server_with_its_own_kind_of_state_is_sent_to_check_raft(simulate):
+    code, _, errors = simulate("def put(", "def submit(")
+    assert code == 2 and "raft_threads.state.State" in errors and "plain TCP" in errors and "check-raft" in errors
+
+
+def test_escape_codes_in_a_thread_name_and_an_exception_stay_text(simulate, tmp_path):
+    line = "Thread(target=lambda: exec('raise ValueError(chr(27) + \"[2J\")'), name='\\x1b[31m<b>').start()"
+    code, out, _ = simulate(ELECTS, line, "--diagram", "a.svg")
+    assert code == 1 and "\x1b" not in out and "[31m<b> ends with ValueError" in out
+    assert "[31m<b>" in "".join(ElementTree.parse(tmp_path / "a.svg").getroot().itertext())
+
+
+def test_a_lane_without_a_step_can_be_drawn():
+    assert "n1/idle" in Picture(["n1/put", "n1/idle"], [Row(0, "1", "", "waits", False, True)]).svg("")
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="other systems don't limit memory like this")
+@pytest.mark.parametrize("options", [[], ["--server", FIRST_SERVER]], ids=["our servers", "one file"])
+def test_without_room_for_threads_there_is_one_line_and_no_hang(options):
+    """Each thread reserves a stack of 1 GB, and the whole process has 2 GB."""
+    command = [sys.executable, str(ROOT / "run_demo.py"), "simulate", "--seed", "0", *options]
+    limited = ["sh", "-c", 'ulimit -s 1048576 && ulimit -v 2097152 && exec "$@"', "sh", *command]
+    ended = subprocess.run(limited, capture_output=True, text=True, env={**os.environ, "MALLOC_ARENA_MAX": "1"})
+    assert (ended.returncode, ended.stderr.count("\n")) == (2, 1) and "ulimit" in ended.stderr
