@@ -5,20 +5,16 @@ That is a `Timer` that fires just as it is cancelled, or a timeout that waits in
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from raft_threads.learn.simulation.one_file import _stalls
+from raft_threads.learn.simulation.one_file._cluster import Cluster
+from raft_threads.learn.simulation.one_file.records import Line
 from raft_threads.learn.simulation.policies import MILLISECOND
-
-if TYPE_CHECKING:
-    from raft_threads.learn.simulation.one_file.records import Line
-    from raft_threads.learn.simulation.one_file.run import Run
 
 # A server that has heard from its leader so recently can't have a new timeout yet.
 JUST_NOW_NS = 50 * MILLISECOND
 
 
-def provoke(run: Run) -> None:
+def provoke(run: Cluster) -> None:
     """Try both ways in which a timeout gets stale. The seeds take the lines on its way in turn."""
     places = sorted(place for place in run.timeout_places if place)
     for delay in (until_the_leader_is_heard, until_a_candidate_has_won) if places else ():
@@ -27,7 +23,7 @@ def provoke(run: Run) -> None:
         run.recover()
 
 
-def until_the_leader_is_heard(run: Run, place: tuple[Line, ...]) -> None:
+def until_the_leader_is_heard(run: Cluster, place: tuple[Line, ...]) -> None:
     """Keep the leader's heartbeats away until the followers have timed out, and then let them through."""
     run.partition(*run.servers)
     wait_for_timeouts(run, place)
@@ -40,7 +36,7 @@ def until_the_leader_is_heard(run: Run, place: tuple[Line, ...]) -> None:
     run.run_until(is_heard, run.timeout / 2, puts=False)
 
 
-def until_a_candidate_has_won(run: Run, place: tuple[Line, ...]) -> None:
+def until_a_candidate_has_won(run: Cluster, place: tuple[Line, ...]) -> None:
     """Keep a candidate's votes away until it has timed out again, and then let them through."""
     run.partition(*run.servers)
 
@@ -55,7 +51,7 @@ def until_a_candidate_has_won(run: Run, place: tuple[Line, ...]) -> None:
         run.run_until(lambda: run.states.latest[first].leads(), run.timeout / 2, puts=False)
 
 
-def must_try_again(run: Run, candidate: str) -> None:
+def must_try_again(run: Cluster, candidate: str) -> None:
     """Fail unless a candidate that gets no votes starts another election. Three servers rarely split the vote."""
     term = run.term(candidate)
     if not run.run_until(lambda: run.term(candidate) > term, run._patience(), puts=False):
@@ -64,7 +60,7 @@ def must_try_again(run: Run, candidate: str) -> None:
         run.fail(_stalls.hang(run.running.values(), others, sentence, run._recent()))
 
 
-def wait_for_timeouts(run: Run, place: tuple[Line, ...]) -> None:
+def wait_for_timeouts(run: Cluster, place: tuple[Line, ...]) -> None:
     """Set the trap, and wait until it has caught a thread of each server but the leader."""
     run.timeout_trap = place
 
@@ -75,7 +71,7 @@ def wait_for_timeouts(run: Run, place: tuple[Line, ...]) -> None:
     run.run_until(are_all_caught, 2 * run.timeout, puts=False)
 
 
-def release(run: Run) -> None:
+def release(run: Cluster) -> None:
     """Let the delayed threads go on. Fail if one starts an election although its server has just heard a leader."""
     held, run.held_timeouts, run.timeout_trap = run.held_timeouts, [], None
     outdated = []
