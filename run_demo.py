@@ -10,6 +10,6 @@ if __name__ == "__main__":
         from raft_threads.cli.programs import main_of_demo
 
         exit_code = main_of_demo()
-    except KeyboardInterrupt:  # so early that there is nothing to clean up
+    except KeyboardInterrupt:  # so early that there is nothing to clean up, and `INTERRUPTED` can't be imported yet
         exit_code = 130
     sys.exit(exit_code)

@@ -14,6 +14,7 @@ from raft_threads.cli.hints import PROJECT, for_this_place, is_project
 from raft_threads.server.system.runtime import _NoThreadLeft
 from raft_threads.server.system.streams import printable, run_and_flush
 
+# The exit code after Ctrl-C: 128 plus the number of SIGINT, as a shell reports it.
 INTERRUPTED = 130
 EXIT_CODES = """\
 Exit codes: 0 done; 1 the answer is no, or the server could not run; 2 wrong

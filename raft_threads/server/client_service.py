@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import Any, Callable, Optional
+from typing import Optional
 
 from raft_threads.configuration import Configuration
 from raft_threads.server.member_changes import format_members, new_members
@@ -50,25 +50,20 @@ class ClientService:
         self._node = node
         self._addresses = addresses
         self._peers = peers
-        self._answers: dict[type[Any], Callable[[Any], Message]] = {
-            StatusRequest: lambda request: node.status(),
-            Command: self._execute,
-            Register: lambda request: Registered(node.register_client(request.timeout)),
-            Query: self._read,
-            ProgressRequest: lambda request: Progress(node.can_complete_requests()),
-            MembersRequest: self._tell_members,
-            ChangeMembers: self._change_members,
-            TransferLeadership: self._transfer,
-            TakeSnapshot: self._take_snapshot,
-        }
 
     def handle(self, request: Message) -> Message:
         """Return the answer to `request`. Raises RequestRefused if it is not a client's request."""
-        answer = self._answers.get(type(request))
-        if answer is None:
-            raise RequestRefused("this is not a client's request")
         try:
-            return answer(request)
+            if isinstance(request, Command):
+                session = _session_of(request)
+                if session is None:
+                    result = self._node.propose(request.command, request.timeout)  # §5.3
+                else:
+                    result = self._node.propose_in_session(*session, request.command, request.timeout)  # §8
+                if not result_fits(result):
+                    raise OutcomeUnknown(f"{_too_large('apply', result)}; the command was executed")
+                return CommandResult(result)
+            return self._answer_other(request)
         except NotLeader as error:
             return Refusal(error.outcome, str(error), error.leader_id, self._address_of(error.leader_id))
         except QueryFailed as error:  # clients retry after a Refusal, but not after an error
@@ -78,26 +73,32 @@ class ClientService:
         except ValueError as error:
             raise RequestRefused(str(error)) from error
 
+    def _answer_other(self, request: Message) -> Message:
+        """Answer a request that is no command: those of §8 first, then those of operators."""
+        if isinstance(request, Query):
+            return self._read(request)
+        if isinstance(request, Register):
+            return Registered(self._node.register_client(request.timeout))
+        if isinstance(request, ProgressRequest):
+            return Progress(self._node.can_complete_requests())
+        if isinstance(request, StatusRequest):
+            return self._node.status()
+        if isinstance(request, MembersRequest):
+            return self._tell_members()
+        if isinstance(request, ChangeMembers):
+            return self._change_members(request)
+        if isinstance(request, TransferLeadership):
+            return self._transfer(request)
+        if isinstance(request, TakeSnapshot):
+            return self._take_snapshot(request)
+        raise RequestRefused("this is not a client's request")
+
     def _address_of(self, server: Optional[str]) -> Optional[str]:
         """Return a server's address. Prefer the one in the configuration to that of the first start (§6)."""
         name = server or ""
         found = self._peers.tell(name) if self._peers is not None else None
         known = found or self._node.members().addresses.get(name) or self._addresses.get(name)
         return str(known) if known else None
-
-    def _execute(self, request: Command) -> Message:
-        """Execute a client's command; in a session, only once (§8)."""
-        if (request.client_id, request.sequence, request.first_unanswered) == (None, None, None):
-            result = self._node.propose(request.command, request.timeout)
-        elif request.client_id is None or request.sequence is None or request.first_unanswered is None:
-            raise RequestRefused("a command in a session has a client_id, a sequence and a first_unanswered")
-        else:
-            result = self._node.propose_in_session(
-                request.client_id, request.sequence, request.first_unanswered, request.command, request.timeout
-            )
-        if not result_fits(result):
-            raise OutcomeUnknown(f"{_too_large('apply', result)}; the command was executed")
-        return CommandResult(result)
 
     def _read(self, request: Query) -> Message:
         """Answer a client's query (§8)."""
@@ -106,7 +107,7 @@ class ClientService:
             raise QueryFailed(_too_large("query", answer))
         return CommandResult(answer)
 
-    def _tell_members(self, request: MembersRequest) -> Message:
+    def _tell_members(self) -> Message:
         """Return the cluster's members. Only the leader answers: other servers may have an old configuration (§6)."""
         self._node.refuse_unless_leader()
         return self._members(self._node.members())
@@ -134,6 +135,15 @@ class ClientService:
         return Done(
             f"a snapshot has replaced the entries up to {index}" if index else "there is nothing to compact yet"
         )
+
+
+def _session_of(request: Command) -> Optional[tuple[int, int, int]]:
+    """Return the three numbers of a command in a session (§8), or None if it has no session."""
+    if (request.client_id, request.sequence, request.first_unanswered) == (None, None, None):
+        return None
+    if request.client_id is None or request.sequence is None or request.first_unanswered is None:
+        raise RequestRefused("a command in a session has a client_id, a sequence and a first_unanswered")
+    return request.client_id, request.sequence, request.first_unanswered
 
 
 def _too_large(method: str, result: bytes) -> str:

@@ -118,8 +118,8 @@ def commit_does_not_wake_the_applier(patch: pytest.MonkeyPatch) -> None:
 
 def the_search_for_sleepers_overlooks_the_applier(patch: pytest.MonkeyPatch) -> None:
     """The same, in the function that decides whom to wake. The check must not rely on that function."""
-    original = monitor.Monitor.oversleeping
-    patch.setattr(monitor.Monitor, "oversleeping", lambda self: [w for w in original(self) if w.name != "apply"])
+    original = monitor.Monitor._sleepers_with_work
+    patch.setattr(monitor.Monitor, "_sleepers_with_work", lambda self: [w for w in original(self) if w.name != "apply"])
 
 
 def the_end_of_a_write_wakes_no_thread(patch: pytest.MonkeyPatch) -> None:

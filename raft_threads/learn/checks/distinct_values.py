@@ -20,6 +20,9 @@ from raft_threads.learn.checks.histories import CAS, READ, WRITE, Operation, is_
 # A value with its type, because 1 == True == 1.0 in Python.
 Value = tuple[type, Any]
 ABSENT: Value = (type(None), None)
+# By value: the operation that wrote it, and the reads that saw it.
+_Writers = dict[Value, Operation]
+_Readers = dict[Value, list[Operation]]
 
 
 class Block(NamedTuple):
@@ -73,33 +76,61 @@ def _blocks(operations: Sequence[Operation]) -> Optional[list[Block]]:
     for each in operations:
         if each.f == READ and each.returned is not None:
             readers[_typed(each.result)].append(each)
-    # An operation without an answer must have taken effect if its value was seen. Otherwise, assume that it has not.
-    needed = {*readers, *(value for value, each in writers.items() if each.returned is not None)} - {ABSENT}
-    to_follow = list(needed)
-    successors: dict[Value, Value] = {}
-    while to_follow:
-        value = to_follow.pop()
-        if value not in writers:
-            return None
-        if writers[value].f == CAS:
-            expected = _typed(writers[value].argument[0])
-            if successors.setdefault(expected, value) != value:  # two cas operations have replaced the same value
-                return None
-            if expected != ABSENT and expected not in needed:
-                needed.add(expected)
-                to_follow.append(expected)
+    effective = _values_that_took_effect(writers, readers)
+    successors = None if effective is None else _successors(effective, writers)
+    if effective is None or successors is None:
+        return None
     blocks = []
-    for value in [ABSENT, *(value for value in needed if writers[value].f == WRITE)]:
-        steps = [[] if value == ABSENT else [writers[value]], readers[value]]
-        while value in successors:
-            value = successors.pop(value)
-            steps += [[writers[value]], readers[value]]
-        block = _block(steps)
+    first_values = [value for value in effective if writers[value].f == WRITE]
+    for first in [ABSENT, *first_values]:
+        block = _block(_take_chain(first, successors, writers, readers))
         if block is None:
             return None
         blocks.append(block)
+    if successors:  # what no chain has reached is a circle of cas operations
+        return None
     blocks[0] = blocks[0]._replace(first_answer=-math.inf)  # the key is absent before anything else
-    return None if successors else blocks  # what is left is a circle of cas operations
+    return blocks
+
+
+def _values_that_took_effect(writers: _Writers, readers: _Readers) -> Optional[set[Value]]:
+    """Return the values that the key must have had, or None if no operation wrote one of them.
+
+    An operation without an answer must have taken effect if its value was seen. Otherwise, assume that it has not.
+    """
+    acknowledged = [value for value, writer in writers.items() if writer.returned is not None]
+    to_follow = [*readers, *acknowledged]
+    effective: set[Value] = set()
+    while to_follow:
+        value = to_follow.pop()
+        if value == ABSENT or value in effective:
+            continue
+        if value not in writers:
+            return None
+        effective.add(value)
+        if writers[value].f == CAS:  # it has seen the value that it expected
+            to_follow.append(_expected(writers[value]))
+    return effective
+
+
+def _successors(effective: set[Value], writers: _Writers) -> Optional[dict[Value, Value]]:
+    """Return for each value the one by which a cas has replaced it, or None if two have replaced the same value."""
+    swapped_in = [value for value in effective if writers[value].f == CAS]
+    successors = {_expected(writers[value]): value for value in swapped_in}
+    return successors if len(successors) == len(swapped_in) else None
+
+
+def _take_chain(
+    value: Value, successors: dict[Value, Value], writers: _Writers, readers: _Readers
+) -> list[list[Operation]]:
+    """Return the write of `value`, its reads, the cas that replaces it, and so on. Remove those from `successors`."""
+    steps = [] if value == ABSENT else [[writers[value]]]
+    steps.append(readers[value])
+    while value in successors:
+        value = successors.pop(value)
+        steps.append([writers[value]])
+        steps.append(readers[value])
+    return steps
 
 
 def _block(steps: list[list[Operation]]) -> Optional[Block]:
@@ -120,6 +151,10 @@ def _end(operation: Operation) -> float:
 
 def _written(operation: Operation) -> Value:
     return _typed(operation.argument if operation.f == WRITE else operation.argument[1])
+
+
+def _expected(cas: Operation) -> Value:
+    return _typed(cas.argument[0])
 
 
 def _typed(value: Any) -> Value:

@@ -30,31 +30,12 @@ class FirstCommits:
         facts.wrong(COMMITMENT, text, before, now, *rules_of_followers(now))
         if facts.exact or leader is None:
             return False
-        finding, was_stored = facts.found[-1], self._is_stored(entry, now)
+        doubt = _Doubt(self, facts.found[-1], now, entry)
         # Otherwise it may have learned of the commit in an earlier step, or led itself.
-        is_told = before.term == now.term and leader.server != now.server
-        is_stored = was_stored
-
-        def is_committed(later: Optional[ServerState]) -> Optional[bool]:
-            nonlocal is_stored
-            is_soon = later is not None and facts.is_soon_after(later, now)
-            is_open = later is not None and later.when is not None and is_soon
-            is_stored = is_stored or (is_open and self._is_stored(entry, now))
-            if is_told and later is not None:
-                if later.server != leader.server:
-                    return None
-                if later.commit_index is None or later.term != now.term or not later.leads():
-                    return True  # we don't know what it did before
-                if later.commit_index < entry.index:
-                    return None if is_open else False
-                if is_soon:
-                    return True
-            if is_stored:
-                self.hidden = self.hidden or finding
-                return True
-            return None if is_open else later is None and not facts.in_order
-
-        facts.doubt(is_committed)
+        if before.term == now.term and leader.server != now.server:
+            doubt.told_by = leader.server
+        was_stored = doubt.is_stored
+        facts.doubt(doubt.is_committed)
         return was_stored
 
     def _is_stored(self, entry: Entry, now: ServerState) -> bool:
@@ -72,6 +53,45 @@ class FirstCommits:
                     if facts.is_majority(now, storing | silent | {now.server}):
                         return True
         return False
+
+
+class _Doubt:
+    """A follower's commit that no leader's line has shown. Later lines may still clear the follower."""
+
+    def __init__(self, commits: FirstCommits, finding: Finding, follower: ServerState, entry: Entry) -> None:
+        self._commits, self._facts = commits, commits._facts
+        self._finding, self._follower, self._entry = finding, follower, entry
+        self.is_stored = commits._is_stored(entry, follower)
+        # The leader that must have told the follower, if we know that.
+        self.told_by: Optional[str] = None
+
+    def is_committed(self, later: Optional[ServerState]) -> Optional[bool]:
+        """Return whether the follower was right, after a `later` line or at the end. None means: keep asking."""
+        if later is None:
+            return self._was_hidden() or not self._facts.in_order
+        is_soon = self._facts.is_soon_after(later, self._follower)
+        # By the clock, this line may still have come before the follower's.
+        is_open = is_soon and later.when is not None
+        if is_open and not self.is_stored:
+            self.is_stored = self._commits._is_stored(self._entry, self._follower)
+        if self.told_by is not None:
+            if later.server != self.told_by:
+                return None
+            if later.commit_index is None or later.term != self._follower.term or not later.leads():
+                return True  # we don't know what it did before
+            if later.commit_index < self._entry.index:
+                return None if is_open else False
+            if is_soon:
+                return True
+        if self._was_hidden():
+            return True
+        return None if is_open else False
+
+    def _was_hidden(self) -> bool:
+        """Return whether a leader may have committed the entry without a line. Note the first such commit."""
+        if self.is_stored and self._commits.hidden is None:
+            self._commits.hidden = self._finding
+        return self.is_stored
 
 
 def rules_of_followers(now: ServerState) -> list[str]:

@@ -10,6 +10,7 @@ from contextlib import closing
 from raft_threads.cli.commands import LEARNING
 from raft_threads.cli.hints import for_this_place, hint, page, prog
 from raft_threads.cli.paragraphs import MARGIN, indented, wrapped
+from raft_threads.cli.programs import INTERRUPTED
 from raft_threads.learn.demo.narration import Narration
 from raft_threads.learn.demo.stage import LETTERS_PER_SECOND, Stage
 from raft_threads.learn.demo.virtual_time import StillStage
@@ -17,7 +18,6 @@ from raft_threads.learn.figures import FIGURES
 from raft_threads.learn.rules.story_player import Stop
 from raft_threads.learn.simulation.cluster import SimulatedCluster
 
-INTERRUPTED = 130
 # With --live: the time to read what a server does, and to look at a picture (seconds).
 FOR_A_LINE, FOR_A_PICTURE = 0.25, 2.0
 

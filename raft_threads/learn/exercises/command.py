@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Optional
 
 from raft_threads.cli.hints import NEEDS_CHECKOUT, hint, prog
+from raft_threads.cli.programs import INTERRUPTED
 from raft_threads.learn.exercises.exercise import (
     PROJECT,
     Exercise,
@@ -26,7 +27,7 @@ from raft_threads.learn.exercises.threads import command as threads
 from raft_threads.server.system.platforms import COMPARE, to_type
 from raft_threads.server.system.streams import complaint_about
 
-DONE, NOT_YET, WRONG, INTERRUPTED = 0, 1, 2, 130
+DONE, NOT_YET, WRONG = 0, 1, 2
 CHECK, SOLUTION = "check", "solution"
 
 

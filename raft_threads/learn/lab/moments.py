@@ -107,11 +107,29 @@ class Moments:
         self.tell(Words(what, why, "", 3), cut=sorted(self._cut), parts=parts)
 
     def _tell_of_server(self, event: events.Event, thread: str, remarks: Sequence[str]) -> None:
-        server, state = event.server, event.state
+        server = event.server
         if server not in self._servers:
             self._servers.append(server)
             self.tell(servers=list(self._servers))
-        values: dict[str, Any] = {
+        values = {**self._state_box(event), **self._election_values(event), **self._applied_values(event)}
+        if isinstance(event, events.MessageReceived):
+            self._requests[server] = event.message
+        changed = self.change(server, **values)
+        words = self._words(event, remarks)
+        details: dict[str, Any] = {}
+        if changed:
+            details["set"] = changed
+        if log := _change_of_the_log(event):
+            details["log"] = log
+        if words and thread:
+            details["thread"] = thread.partition("/")[2]
+        if words or details:
+            self.tell(words, s=server, **details)
+
+    def _state_box(self, event: events.Event) -> dict[str, Any]:
+        """Return the values that every event has."""
+        state = event.state
+        return {
             "role": "down" if isinstance(event, events.Stopped) else state.role.value,
             "term": state.term,
             "vote": state.voted_for,
@@ -120,48 +138,51 @@ class Moments:
             "applied": state.last_applied,
             "start": state.last_included_index,
         }
-        details: dict[str, Any] = {}
+
+    def _election_values(self, event: events.Event) -> dict[str, Any]:
+        """Return what `event` changes about the timer, the votes, and who may vote."""
+        votes = self.known.get(event.server, {}).get("votes") or {}
+        if isinstance(event, events.Restarted):
+            return {"votes": None, **configuration(event.start.configuration)}
+        if isinstance(event, events.ElectionTimerSet):
+            will_elapse = event.timeout < LONGEST_TIMER
+            return {"timer": [self._now(), round(event.timeout * 1e6)] if will_elapse else None}
+        if isinstance(event, events.BecameCandidate):
+            return {"votes": {event.server: True}}
+        if isinstance(event, events.VoteReceived):
+            return {"votes": {**votes, event.voter: event.granted}}
+        if isinstance(event, events.ReplyReceived) and is_vote_in(event.state.term, event.reply):  # also after a win
+            return {"votes": {**votes, event.peer: True}}
+        if isinstance(event, events.ConfigurationChanged):
+            return configuration(event.configuration)
+        return {}
+
+    def _applied_values(self, event: events.Event) -> dict[str, Any]:
+        """Follow `event` in our copy of the server's state machine. Return what it and the snapshot now hold."""
+        server = event.server
+        values: dict[str, Any] = {}
         if isinstance(event, events.Restarted):
             self._stores[server] = KeyValueStore()
             self._sessions[server] = Sessions(self._stores[server])
-            values.update(store={}, votes=None, **configuration(event.start.configuration))
-            details["log"] = [state.last_included_index + 1, *map(entry_text, event.entries)]
-        elif isinstance(event, events.EntriesAppended):
-            details["log"] = [event.entries[0].index, *map(entry_text, event.entries)]
-        elif isinstance(event, events.EntriesDeleted):
-            details["log"] = [event.first_index]
-        elif isinstance(event, events.SnapshotInstalled) and not event.retained:
-            details["log"] = [state.last_included_index + 1]
-        elif isinstance(event, events.ElectionTimerSet):
-            length = round(event.timeout * 1e6) if event.timeout < LONGEST_TIMER else None
-            values["timer"] = None if length is None else [self._now(), length]
-        elif isinstance(event, events.BecameCandidate):
-            values["votes"] = {server: True}
-        elif isinstance(event, events.VoteReceived):
-            values["votes"] = {**(self.known[server].get("votes") or {}), event.voter: event.granted}
-        elif isinstance(event, events.ReplyReceived) and is_vote_in(state.term, event.reply):  # also after it has won
-            values["votes"] = {**(self.known[server].get("votes") or {}), event.peer: True}
-        elif isinstance(event, events.ConfigurationChanged):
-            values.update(configuration(event.configuration))
+            values["store"] = {}
         elif isinstance(event, events.Applied):
             values["store"] = self._apply(server, event)
         elif isinstance(event, events.StateMachineReset):
             self._sessions[server].restore(self._contents.get(event.metadata.last_included_index, []))
             values["store"] = shown(self._stores[server].items)
-        elif isinstance(event, events.MessageReceived):
-            self._requests[server] = event.message
         if isinstance(event, (events.Restarted, events.SnapshotTaken, events.SnapshotInstalled)):
             included = KeyValueStore()
-            Sessions(included).restore(self._contents.get(state.last_included_index, []))
+            Sessions(included).restore(self._contents.get(event.state.last_included_index, []))
             values["included"] = shown(included.items)
-        words, changed = words_for(event, self._requests.get(server), remarks), self.change(server, **values)
+        return values
+
+    def _words(self, event: events.Event, remarks: Sequence[str]) -> Optional[Words]:
+        """Return the words for `event`. A new leader's words point out an old one that still leads."""
+        words = words_for(event, self._requests.get(event.server), remarks)
         if words and isinstance(event, events.BecameLeader):
-            for old in self.leaders(below=state.term):
+            for old in self.leaders(below=event.state.term):
                 words = words._replace(why=f"{old} still thinks that it is the leader, but can't reach a majority.")
-        if words and thread:
-            details["thread"] = thread.partition("/")[2]
-        if words or changed or details:
-            self.tell(words, s=server, **({"set": changed} if changed else {}), **details)
+        return words
 
     def _commit_index(self, event: events.Event) -> int:
         """Return the commit index to draw after `event`.
@@ -183,6 +204,20 @@ class Moments:
         if event.entry.index not in self._contents:
             self._contents[event.entry.index] = list(sessions.capture())
         return shown(self._stores[server].items)
+
+
+def _change_of_the_log(event: events.Event) -> list[Any]:
+    """Return the index from which the page replaces a server's log, and the new entries; nothing if it stays."""
+    first_kept = event.state.last_included_index + 1
+    if isinstance(event, events.Restarted):
+        return [first_kept, *map(entry_text, event.entries)]
+    if isinstance(event, events.EntriesAppended):
+        return [event.entries[0].index, *map(entry_text, event.entries)]
+    if isinstance(event, events.EntriesDeleted):
+        return [event.first_index]
+    if isinstance(event, events.SnapshotInstalled) and not event.retained:
+        return [first_kept]
+    return []
 
 
 def is_vote_in(term: int, reply: Reply) -> bool:

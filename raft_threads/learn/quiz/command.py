@@ -8,9 +8,10 @@ import sys
 from collections.abc import Sequence
 
 from raft_threads.cli.hints import prog
+from raft_threads.cli.programs import INTERRUPTED
 from raft_threads.learn.quiz.asking import SECTIONS, TOPICS, Ended, Quiz
 
-DONE, INTERRUPTED = 0, 130
+DONE = 0
 QUESTIONS, MOST_QUESTIONS = 10, 1000
 LARGEST_NEW_SEED = 9999
 

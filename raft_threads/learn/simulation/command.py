@@ -23,7 +23,7 @@ from raft_threads.server.system.signals import interrupted_once
 from raft_threads.server.system.streams import complaint_about
 from raft_threads.timing import Timing
 
-DONE, FOUND, INTERRUPTED = 0, 1, 130
+DONE, FOUND = 0, 1
 # How long `--benchmark` runs each cluster, in virtual seconds.
 BENCHMARK_SECONDS = 60.0
 BENCHMARK_ROUNDS = 3

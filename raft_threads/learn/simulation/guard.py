@@ -61,7 +61,7 @@ class Guard:
     def lock_released(self) -> None:
         """Check that no thread sleeps although it has work.
 
-        Ask every worker. `Monitor.oversleeping` decides whom to wake, so it can't be the check of its own choice.
+        Ask every worker. `Monitor.react` decides whom to wake, so its list can't be the check of its own choice.
         An exception may leave a state that is half changed. It does not tell what work there is.
         """
         task = self._scheduler.current

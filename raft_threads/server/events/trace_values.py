@@ -43,25 +43,34 @@ def fields_of(kind: Any) -> dict[str, Any]:
 @lru_cache(maxsize=None)
 def writer_of(hint: Any) -> Callable[[Any], str]:
     """Return a function that turns values of type `hint` into JSON text. Raises TypeError for other types."""
-    origin, arguments = get_origin(hint), [each for each in get_args(hint) if each is not Ellipsis]
     if hint in _PLAIN:
         return _PLAIN[hint]
-    if origin is Union and type(None) in arguments:
-        write = writer_of(Union[tuple(each for each in arguments if each is not type(None))])
-        return lambda value: "null" if value is None else write(value)
-    if origin is Union:
-        return object_writer("type", {kind.__name__: kind for kind in arguments})
-    if origin is tuple and len(arguments) == 1:
-        write_each = writer_of(arguments[0])
-        return lambda value: f"[{','.join(map(write_each, value))}]"
-    if origin is tuple:
-        writers = [writer_of(argument) for argument in arguments]
-        return lambda value: f"[{','.join([write(each) for write, each in zip(writers, value)])}]"
+    if get_origin(hint) is Union:
+        return _writer_of_union(get_args(hint))
+    if get_origin(hint) is tuple:
+        return _writer_of_tuple(get_args(hint))
     if isinstance(hint, type) and issubclass(hint, Enum):
-        return {member: quoted(member.value) for member in hint}.__getitem__
+        texts = {member: quoted(member.value) for member in hint}
+        return texts.__getitem__
     if isinstance(hint, type) and (is_dataclass(hint) or hasattr(hint, "_fields")):
         return _writer_of_fields(hint, "")
     raise TypeError(f"a trace has no form for fields of type {hint}")
+
+
+def _writer_of_union(choices: tuple[Any, ...]) -> Callable[[Any], str]:
+    kinds = tuple(each for each in choices if each is not type(None))
+    if kinds == choices:
+        return object_writer("type", _by_name(*kinds))
+    write = writer_of(Union[kinds])
+    return lambda value: "null" if value is None else write(value)
+
+
+def _writer_of_tuple(parts: tuple[Any, ...]) -> Callable[[Any], str]:
+    if parts[-1] is Ellipsis:
+        write_each = writer_of(parts[0])
+        return lambda value: f"[{','.join(map(write_each, value))}]"
+    writers = [writer_of(part) for part in parts]
+    return lambda value: f"[{','.join([write(each) for write, each in zip(writers, value)])}]"
 
 
 def object_writer(key: str, kinds: Mapping[str, type[Any]]) -> Callable[[Any], str]:

@@ -12,6 +12,7 @@ from typing import NamedTuple, Optional
 from raft_threads.cli.hints import hint, prog
 from raft_threads.cli.paragraphs import wrapped
 from raft_threads.cli.process_pools import results_of
+from raft_threads.cli.programs import INTERRUPTED
 from raft_threads.cli.progress import Progress
 from raft_threads.learn.checks.exit_codes import exit_code_of
 from raft_threads.learn.simulation.one_file.imports import Program
@@ -20,7 +21,7 @@ from raft_threads.learn.simulation.one_file.records import CannotSimulate
 from raft_threads.learn.simulation.one_file.run import Run
 from raft_threads.learn.simulation.pdb_in_threads import debugger_of_this_thread
 
-PASSED, FAILED, WRONG, INTERRUPTED = 0, 1, 2, 130
+PASSED, FAILED, WRONG = 0, 1, 2
 
 
 class Report(NamedTuple):

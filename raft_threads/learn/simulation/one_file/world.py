@@ -208,18 +208,21 @@ class World:
             return
         place = lines, role.value
         self.places.add(place)
-        # For a moment, its other threads are held too, to try several lines at once. But it must still answer.
-        is_victim = bool(self.held_back) and self.held_back[0][0].process is me.process
-        is_soon = (
-            is_victim
-            and self.scheduler.now_ns < self.sprung_ns + 20 * MILLISECOND
-            and not (is_waking or me.locks or me.caller)
-        )
-        if self.trap and (is_soon or (place == self.trap and (is_victim or not self.held_back))):
+        if self.trap and self._is_trapped(place, is_waking):
             self.sprung_ns = self.sprung_ns if self.held_back else self.scheduler.now_ns
             self.held_back.append((me, max(explain.takes_of(me), default=me.began)))
             self.partitioned = {me.process.name}
             self.scheduler.park("the end of a stall", 60 * MILLISECOND if me.locks else None)
+
+    def _is_trapped(self, place: tuple[tuple[Line, ...], str], is_waking: bool) -> bool:
+        me = self.me
+        if not self.held_back:
+            return place == self.trap
+        if self.held_back[0][0].process is not me.process:
+            return False
+        # For a moment, the victim's other threads are held too, to try several lines at once. But it must still answer.
+        is_soon = self.scheduler.now_ns < self.sprung_ns + 20 * MILLISECOND
+        return place == self.trap or (is_soon and not (is_waking or me.locks or me.caller))
 
     def _maybe_delay_timeout(self, lines: tuple[Line, ...]) -> None:
         """Note a place on the way from a timeout to its election, and stop the running thread if that is the trap."""
