@@ -23,7 +23,8 @@ from raft_threads.state_machine import append_command, increment_command
 
 RELEASED = Path(__file__).resolve().parent.parent / "released"
 BEFORE_A_SNAPSHOT, FORMAT_2, FORMAT_3 = "format-2-before-a-snapshot", "format-2", "format-3"
-DIRECTORIES = [BEFORE_A_SNAPSHOT, FORMAT_2, FORMAT_3]
+OF_0_4 = "format-3-of-0.4.0"
+DIRECTORIES = [BEFORE_A_SNAPSHOT, FORMAT_2, FORMAT_3, OF_0_4]
 # Each directory's keys and values, and commands that its sessions remember: client, command, answer.
 FIRST_ITEMS = {"colour": "blue", "counter": "3"}
 FIRST_ANSWERS = [(4, increment_command("counter", 3), b'{"ok":true,"value":"3"}')]
@@ -62,7 +63,12 @@ def test_term_vote_and_every_entry_are_there(name: str, tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     "name, items, answers",
-    [(BEFORE_A_SNAPSHOT, FIRST_ITEMS, FIRST_ANSWERS), (FORMAT_2, ITEMS, ANSWERS), (FORMAT_3, ITEMS, ANSWERS)],
+    [
+        (BEFORE_A_SNAPSHOT, FIRST_ITEMS, FIRST_ANSWERS),
+        (FORMAT_2, ITEMS, ANSWERS),
+        (FORMAT_3, ITEMS, ANSWERS),
+        (OF_0_4, {"a": "1x", "grüße": "two\nlines"}, [(8, append_command("a", "x"), b'{"ok":true}')]),
+    ],
 )
 def test_its_server_has_every_key_and_session_and_goes_on_to_serve(
     name: str, items: dict[str, str], answers: list[tuple[int, bytes, bytes]], tmp_path: Path

@@ -31,7 +31,12 @@ class Scenario(NamedTuple):
     @property
     def shows(self) -> str:
         """What it shows, in one line."""
-        return LEARNING[self.play.__name__.replace("_", "-")].shows
+        name = self.play.__name__.replace("_", "-")
+        if name not in LEARNING:
+            raise LookupError(
+                f'the scenario has no command; add scenario("{name}", ...) to LEARNING in cli/commands.py'
+            )
+        return LEARNING[name].shows
 
 
 SCENARIOS = {

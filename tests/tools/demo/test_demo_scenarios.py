@@ -173,7 +173,19 @@ def test_each_scenario_has_a_help_of_its_own(capsys: pytest.CaptureFixture[str])
         assert usage.startswith(f"usage: run_demo.py {name} [") and len(description.split()) > 25
         assert f"{scenario.fewest_servers} to 9 (default: {scenario.servers})" in rest[0] and "Read: " in rest[1]
         descriptions.add(description)
-    assert len(descriptions) == len(SCENARIOS) == 14
+    assert len(descriptions) == len(SCENARIOS)
+
+
+def test_the_table_of_commands_has_exactly_the_scenarios() -> None:
+    listed = {name for name, command in LEARNING.items() if command.function == "learn.demo.cli.play"}
+    assert {name: each.shows for name, each in SCENARIOS.items()} == {name: LEARNING[name].shows for name in listed}
+
+
+def test_a_scenario_without_a_command_is_told_which_line_it_needs() -> None:
+    def new_idea(show): ...
+
+    with pytest.raises(LookupError, match=r'add scenario\("new-idea", ...\) to LEARNING in cli/commands.py'):
+        print(Scenario(new_idea, "§5").shows)
 
 
 def test_the_list_says_what_election_shows() -> None:
