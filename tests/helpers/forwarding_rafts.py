@@ -33,7 +33,7 @@ STYLES = {
     "proxy": Style("proxy", "proxy_ok", 1.0, 2, "leader", election=1.0, lonely=1),
 }
 
-FORWARDING_SERVER = '''
+FORWARDING_SERVER = """
 class Server(Server):
     def __init__(self, node_id, node_ids):
         super().__init__(node_id, node_ids)
@@ -133,7 +133,7 @@ class Server(Server):
                 self.send(each["asked"]["client"], in_reply_to=each["asked"]["id"], **result)
 
 
-'''
+"""
 APPENDS = 'self.log.append({"term": self.current_term, "job": job})'
 MISTAKES_OF_SECTION_8 = {
     # It waits for its no-op, so a new leader's answers are right, and only those of a deposed one are stale.

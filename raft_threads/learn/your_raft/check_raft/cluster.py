@@ -9,12 +9,14 @@ recorded before its effect, however busy the machine is.
 from __future__ import annotations
 
 import json
+import operator
 import random
 import sched
 import time
 from collections import Counter
 from collections.abc import Collection, Sequence
 from contextlib import suppress
+from functools import partial
 from itertools import count
 from pathlib import Path
 from queue import Empty, SimpleQueue
@@ -184,6 +186,11 @@ class Cluster:
             else:
                 self._held.append(packet)
 
+    def _release_in_turn(self, within: float) -> None:
+        """Let the held messages arrive in their order, evenly spread over so many seconds."""
+        for number, message in enumerate(self.held()):
+            self.after(within * number / len(self._held), self.release, partial(operator.is_, message))
+
     @property
     def holds_votes(self) -> bool:
         """Whether RequestVotes and their replies wait in the network."""
@@ -280,12 +287,16 @@ class Cluster:
         # A leader that is disconnected sends all its new entries again and again. Don't let them become many.
         is_due = random.randrange(max(1, min(SLOWEST, self._unanswered[server] ** 2 // 4))) == 0
         if is_due and server in self.running and self.running[server].is_ready and not self.clients_pause:
-            f = READ if self.unread else random.choice(self.operations.get(server, OPERATIONS))
-            client, body = self.clients.ask(f, random.choice(self.unread or self.clients.keys[-1:]), self.record.now())
-            self._asked[client, body["msg_id"]] = server, body
-            self._request(client, server, body)
-            self._unanswered[server] += 1
+            self._ask_now(server, READ if self.unread else random.choice(self.operations.get(server, OPERATIONS)))
         self.after(random.uniform(0, 2 * self.pace), self._ask, server)
+
+    def _ask_now(self, server: str, f: str) -> tuple[str, dict[str, Any]]:
+        """Send a running server a request of this type, even while clients pause. Return the client and the request."""
+        client, body = self.clients.ask(f, random.choice(self.unread or self.clients.keys[-1:]), self.record.now())
+        self._asked[client, body["msg_id"]] = server, body
+        self._request(client, server, body)
+        self._unanswered[server] += 1
+        return client, body
 
     def _answer(self, process: Process, client: str, body: dict[str, Any], line: str) -> None:
         self.record.note(SENT, Message(process.name, client, kind_of(body), is_for_clients=True))

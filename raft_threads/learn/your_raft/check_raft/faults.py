@@ -44,11 +44,11 @@ class Faults:
             "followers disconnected, then the leader": self._followers_then_leader,
             "old entries arrive late, and two candidates in one term": self._two_candidates,
             **({"the leader killed, then all servers": self._kill} if self._kills else {}),
+            "the leader disconnected while its clients only read": self._leader_is_only_read,
             **({"forwarded requests and their answers arrive late": self._late_forwards} if forwards else {}),
             "the leader disconnected while clients pause": self._leader_while_clients_pause,
             "the next leader disconnected before the first one is repaired": self._next_leader,
             **({"the leader disconnected with a follower": self._leader_and_follower} if len(self._names) > 4 else {}),
-            "the leader disconnected while its clients only read": self._leader_is_only_read,
             "the leader disconnected in a slow network": self._slow_network,
             "votes that arrive a term too late": self._old_votes,
             "an old leader that is heard, but hears nothing": self._one_way,
@@ -183,13 +183,31 @@ class Faults:
         self._serve(majority)
 
     def _leader_is_only_read(self) -> None:
-        """No write waits in its log, so nothing but the rule for reads keeps it from answering (§8)."""
-        self._cluster.operations = dict.fromkeys(self._names, [READ])
-        self._wait(1 / 2)
-        self._cluster.operations = {self._leader(): [READ]}
-        self._serve(self._cut_off([self._leader()], ", and its clients only read"))
-        self._wait(1 / 2)
-        self._cluster.operations = {}
+        """No write waits in its log, so nothing but the rule for reads keeps it from answering (§8).
+
+        Many leaders step down when no majority replies, which hides a stale read. So we save up some followers'
+        replies before the partition, and the old leader gets them while the others elect a new one, which writes.
+        """
+        cluster, old = self._cluster, self._leader()
+        late = self._followers()[: (len(self._names) - 1) // 2]
+        cluster.operations = dict.fromkeys(self._names, [READ])
+        cluster.holds = lambda message: message.sender in late and message.receiver == old
+        self._wait(1)
+        majority = self._cut_off([old], ", and its clients only read")
+        cluster.holds, cluster.operations = None, {**dict.fromkeys(majority, [WRITE]), old: [READ]}
+        cluster._release_in_turn(within=1.5 * self._election_time)
+
+        def has_written() -> bool:
+            return any(body["type"] == WRITE for _, body in cluster.served)
+
+        self._await_election(lambda: has_written() or self._leader() != old)
+        if self._leader() != old:  # its own clients may be slow, because what it has forwarded got no answer
+            cluster._ask_now(self._leader(), WRITE)
+        self._await_election(has_written)
+        cluster._ask_now(old, READ)
+        self._serve(majority)
+        self._release()
+        cluster.operations = {}
 
     def _old_votes(self) -> None:
         """A candidate gets the votes of its previous election, and must not count them (§5.1)."""

@@ -11,12 +11,14 @@ from typing import Any, Optional
 
 from raft_threads.cli.hints import page
 from raft_threads.learn.checks.command import summary
-from raft_threads.learn.checks.histories import CAS, READ, WRITE, is_failed_cas
+from raft_threads.learn.checks.histories import CAS, READ, WRITE, Operation, is_failed_cas
 from raft_threads.learn.checks.linearizability import Window, check, describe
 from raft_threads.learn.checks.properties import LINEARIZABILITY
+from raft_threads.learn.checks.states import LEADER
 from raft_threads.learn.your_raft.check_raft.clients import NO_SUCH_KEY, OTHER_VALUE
 from raft_threads.learn.your_raft.check_raft.cluster import Cluster
 from raft_threads.learn.your_raft.check_raft.faults import Faults
+from raft_threads.learn.your_raft.check_raft.run_log import Record
 from raft_threads.learn.your_raft.check_raft.trace_of_run import write_trace
 from raft_threads.learn.your_raft.report_broken_rule import Mistake, broken, mistake_of, notes, points, read_again
 from raft_threads.learn.your_raft.report_what_was_tried import NEEDED
@@ -112,6 +114,9 @@ def wrong_answers(window: Window, cluster: Cluster) -> Mistake:
         else:
             evidence.append("If a request may still be committed, answer with error 0, or not at all.")
             rules = ["F2.Leaders.2"]
+    elif last.f == READ and (deposed := _answer_of_deposed_leader(last, cluster.record)):
+        evidence += [deposed, "Does a leader answer reads from its own state, without asking a majority first?"]
+        rules = ["S8.8"]
     elif len(copies := entries_that_write(cluster.messages.entries, window.key, found)) > 1:
         places = listed([f"entry {index} of term {term}" for index, term in copies[:4]])
         evidence.append(f"Leaders have appended the write of {found} more than once: as {places}.")
@@ -119,6 +124,22 @@ def wrong_answers(window: Window, cluster: Cluster) -> Mistake:
     elif found is None and any(each.f == WRITE and each.argument == 0 for each in window.operations):
         evidence.append("Does the program take the value 0 for an absent key?")
     return Mistake(LINEARIZABILITY, sentence, evidence, rules)
+
+
+def _answer_of_deposed_leader(read: Operation, record: Record) -> str:
+    """Return a sentence if the server that answered this read had been replaced as leader; otherwise nothing."""
+    earlier = [step for step in record.traffic if step.when <= (read.returned_at or 0.0)]
+    answer = next((step for step in reversed(earlier) if step.message.receiver == read.process), None)
+    if answer is None:
+        return ""
+    server = answer.message.sender
+    shown = [line.fields for line in record.shown if line.place < answer.place]
+    own = next((fields for fields in reversed(shown) if fields["server"] == server), None)
+    newest = max((each for each in shown if each["role"] == LEADER), key=lambda each: each["term"], default=None)
+    if own is None or newest is None or own["role"] != LEADER or own["term"] == newest["term"]:
+        return ""
+    successor = f"{newest['server']} already led term {newest['term']}"
+    return f"{server}, the leader of term {own['term']}, answered the read ({answer.place}) when {successor}."
 
 
 def entries_that_write(entries: Mapping[tuple[int, int], Any], key: Any, value: Any) -> list[tuple[int, int]]:
