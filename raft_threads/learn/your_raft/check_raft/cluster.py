@@ -84,6 +84,8 @@ class Cluster:
         self._unanswered: Counter[str] = Counter()
         # The first answer that is meant for another kind of request, with its time.
         self.mixed_up: Optional[tuple[Mistake, float]] = None
+        # By key and value: the messages with which a server has forwarded that write, if we have made it try again.
+        self._forwarded: dict[tuple[int, int], list[Message]] = {}
         # The first answer that fits no request, and when we last dropped a message because we had fallen behind.
         self.stray_answer, self.behind_at = "", -1.0
         self._cut: tuple[Link, ...] = ()

@@ -24,6 +24,8 @@ MORE_PATIENCE = 10
 TIME_TO_START = 15.0
 # A server that forwards a request is given so many seconds, at least, to send it again.
 TIME_TO_RETRY = 1.5
+# If we only wait for that one retry, we can stop as soon as it comes. So we can afford to wait longer.
+_TIME_TO_RETRY_ONCE = 2.5
 
 
 class Faults:
@@ -39,11 +41,13 @@ class Faults:
         """Return the faults that make sense for this cluster, in their order."""
         if len(self._names) == 1:
             return {"the server killed": self._kill} if self._kills else {}
-        forwards = self._cluster.messages.has_forwards
+        forwards, first_key = self._cluster.messages.has_forwards, self._cluster.clients.keys[0]
+        may_forward = any(step.message._mentions(first_key) for step in self._record.traffic)
         return {
             "followers disconnected, then the leader": self._followers_then_leader,
             "old entries arrive late, and two candidates in one term": self._two_candidates,
             **({"the leader killed, then all servers": self._kill} if self._kills else {}),
+            **({"a forwarded write and its retry arrive late": self._write_forwarded_twice} if may_forward else {}),
             "the leader disconnected while its clients only read": self._leader_is_only_read,
             **({"forwarded requests and their answers arrive late": self._late_forwards} if forwards else {}),
             "the leader disconnected while clients pause": self._leader_while_clients_pause,
@@ -144,6 +148,35 @@ class Faults:
                 self._serve()
             self._start()
         self._read_again()
+
+    def _write_forwarded_twice(self) -> None:
+        """A follower gets no answer, and forwards a write again. The second copy must have no effect (§8).
+
+        Both copies wait in the network. Another client overwrites the value between their arrivals, so the value comes
+        back if the write is executed twice. Holding only the answer would not do: a follower may answer from its log.
+        """
+        cluster, clients, leader = self._cluster, self._cluster.clients, self._leader()
+        follower, key = self._followers()[0], clients.keys[-1] + 1
+        self._say(f"if {follower} forwards a write twice, another write comes between the two")
+        clients.keys.append(key)  # no earlier request has this key, so each message that contains it is a copy
+        cluster.clients_pause = True
+        self._write_at(leader)
+        cluster.holds = lambda message: message.receiver == leader and message._mentions(key)
+        client, write = cluster._ask_now(follower, WRITE)
+        cluster.run_until(
+            lambda: len(cluster.held()) > 1 or not clients.request_of(client, write["msg_id"]), _TIME_TO_RETRY_ONCE
+        )
+        copies, cluster.holds, cluster.clients_pause = cluster.held(), None, False
+        if len(copies) > 1:
+            cluster._forwarded[key, write["value"]] = copies
+            cluster.operations = dict.fromkeys(self._names, [READ])
+            cluster.release(lambda message: message is copies[0])
+            self._wait(1 / 2)
+            self._write_at(leader)
+            self._release()
+            self._wait(1 / 2)
+            cluster.operations = {}
+        self._release()
 
     def _late_forwards(self) -> None:
         """A server that gets no answer may forward a request again, but it must be executed only once (§8).
@@ -329,6 +362,11 @@ class Faults:
 
     def _wait(self, elections: float) -> None:
         self._await(lambda: False, elections)
+
+    def _write_at(self, server: str) -> None:
+        """Send a server one write, and wait for the answer."""
+        client, write = self._cluster._ask_now(server, WRITE)
+        self._await(lambda: not self._cluster.clients.request_of(client, write["msg_id"]), 1)
 
     def _await_own_entry(self, leader: str, at: Collection[str] = ()) -> None:
         """Wait until a held reply, of any follower or of one `at` these, confirms an entry of the leader's term."""

@@ -7,6 +7,7 @@ delivered, but neither judged nor drawn.
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 from functools import lru_cache
 from itertools import count
 from typing import Any, Optional, Union
@@ -21,6 +22,8 @@ APPEND_ENTRIES = "(raft)?(append(entry|entries)?|logrequest)(req|request|args|rp
 COMMIT = "(leader)?(last)?commit(ted)?(index|idx|length)?"
 # The types of messages with which servers pass on clients' requests and their answers.
 FOR_CLIENTS = "(read|write|cas)(ok)?|error|.*(forward|redirect|proxy|client).*"
+# Our clients' keys have at least four digits, unlike most terms, indexes and ids.
+_LIKE_A_KEY = r"\b\d{4,8}\b"
 # Leaders send the same entries many times.
 _entry = lru_cache(maxsize=10_000)(LogEntry)
 
@@ -74,7 +77,8 @@ class Messages:
             self.has_forwards |= is_for_clients
             has_list = any(isinstance(value, list) and value for value in fields.all.values())
             unread = not is_for_clients and (has_list or has_snapshot or "snapshot" in name)
-            return Message(sender, receiver, kind_of(body), is_for_clients=is_for_clients, has_unread_entries=unread)
+            message = Message(sender, receiver, kind_of(body), is_for_clients=is_for_clients, has_unread_entries=unread)
+            return replace(message, _numbers=frozenset(re.findall(_LIKE_A_KEY, str(body))))
         if rpc.reply is not None:
             is_named = bool(body.get("in_reply_to")) and not self._ids_repeat
             return Message(sender, receiver, kind_of(body), rpc, answer_in(fields, rpc), is_named)

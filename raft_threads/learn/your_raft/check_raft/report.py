@@ -20,6 +20,7 @@ from raft_threads.learn.your_raft.check_raft.cluster import Cluster
 from raft_threads.learn.your_raft.check_raft.faults import Faults
 from raft_threads.learn.your_raft.check_raft.run_log import Record
 from raft_threads.learn.your_raft.check_raft.trace_of_run import write_trace
+from raft_threads.learn.your_raft.check_raft.traffic import SENT
 from raft_threads.learn.your_raft.report_broken_rule import Mistake, broken, mistake_of, notes, points, read_again
 from raft_threads.learn.your_raft.report_what_was_tried import NEEDED
 from raft_threads.server.events.sentences import counted, listed
@@ -117,9 +118,11 @@ def wrong_answers(window: Window, cluster: Cluster) -> Mistake:
     elif last.f == READ and (deposed := _answer_of_deposed_leader(last, cluster.record)):
         evidence += [deposed, "Does a leader answer reads from its own state, without asking a majority first?"]
         rules = ["S8.8"]
-    elif len(copies := entries_that_write(cluster.messages.entries, window.key, found)) > 1:
-        places = listed([f"entry {index} of term {term}" for index, term in copies[:4]])
-        evidence.append(f"Leaders have appended the write of {found} more than once: as {places}.")
+    elif repeats := list(_repeats_of_write(cluster, window.key, found)):
+        evidence += [
+            *repeats,
+            "Does a retry keep the name of the first try, and does the state machine remember names?",
+        ]
         rules = ["S8.5", "S8.4"]
     elif found is None and any(each.f == WRITE and each.argument == 0 for each in window.operations):
         evidence.append("Does the program take the value 0 for an absent key?")
@@ -140,6 +143,16 @@ def _answer_of_deposed_leader(read: Operation, record: Record) -> str:
         return ""
     successor = f"{newest['server']} already led term {newest['term']}"
     return f"{server}, the leader of term {own['term']}, answered the read ({answer.place}) when {successor}."
+
+
+def _repeats_of_write(cluster: Cluster, key: Any, value: Any) -> Iterator[str]:
+    """Yield what the messages show of a write that may have been executed twice."""
+    if forwards := cluster._forwarded.get((key, value)):
+        lines = [str(step.place) for step in cluster.record.traffic if step.what == SENT and step.message in forwards]
+        yield f"{forwards[0].sender} got no answer, and forwarded the write of {value} again: {listed(lines)}."
+    if len(copies := entries_that_write(cluster.messages.entries, key, value)) > 1:
+        places = listed([f"entry {index} of term {term}" for index, term in copies[:4]])
+        yield f"Leaders have appended the write of {value} more than once: as {places}."
 
 
 def entries_that_write(entries: Mapping[tuple[int, int], Any], key: Any, value: Any) -> list[tuple[int, int]]:

@@ -43,6 +43,8 @@ class Message:
     is_for_clients: bool = False
     # Whether it may carry entries or a snapshot in a form that we can't read.
     has_unread_entries: bool = False
+    # If it is no RPC, its numbers that may be keys. Whatever its names are, a forwarded request contains its key.
+    _numbers: frozenset[str] = frozenset()
 
     def asks(self, kind: type[AppendEntries] | type[RequestVote]) -> bool:
         """Return whether this is a request of that kind."""
@@ -55,6 +57,10 @@ class Message:
     def accepts_entries(self) -> bool:
         """Return whether this is the reply of a follower that accepts an AppendEntries."""
         return self.answers(AppendEntries) and self.answer is True
+
+    def _mentions(self, key: int) -> bool:
+        """Return whether this is a message between servers that is no RPC, and contains a client's key."""
+        return str(key) in self._numbers
 
     @property
     def term(self) -> int:
