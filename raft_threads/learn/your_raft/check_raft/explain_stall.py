@@ -110,40 +110,30 @@ class Stall:
     # The election
 
     def _without_a_leader(self) -> Cause:
-        asks = [message for message in self._among if message.asks(RequestVote)]
-        if not asks:
+        requests = [message for message in self._among if message.asks(RequestVote)]
+        if not requests:
             return self._without_a_candidate()
-        elections = {(message.sender, message.term) for message in asks}
-        begins = f"{counted(len(elections), 'election')} and no leader."
         replies = [message for message in self._among if message.answers(RequestVote)]
-        voters = defaultdict(set)
+        elections = {(request.sender, request.term) for request in requests}
+        cause = self._of_a_winner_that_does_not_lead()
+        for name in self._connected:
+            cause = cause or _of_a_voter(name, requests, replies, elections)
+        cause = cause or _of_denied_votes(replies, elections)
+        summary = f"{counted(len(elections), 'election')} and no leader."
+        return cause._replace(evidence=f"{summary} {cause.evidence}")
+
+    def _of_a_winner_that_does_not_lead(self) -> Optional[Cause]:
+        voters_by_election = defaultdict(set)
         for message in self._arrived:
             if message.answers(RequestVote) and message.answer:
-                voters[message.receiver, message.term].add(message.sender)
-        won = [election for election, others in voters.items() if len(others) + 1 >= self._majority]
-        if won:
-            (name, term), count = won[0], len(voters[won[0]])
-            evidence = f"{begins} In term {term}, {name} gets {counted(count, 'vote')}, a majority with its own, "
-            question = "Does a candidate count its own vote, and does a new leader send heartbeats at once?"
-            return Cause(ELECTION, f"{evidence}but sends no AppendEntries.", question, "F2.Candidates.2, F2.Leaders.1")
-        for name in self._connected:
-            answers = {message.answer for message in replies if message.sender == name}
-            if not answers and any(message.receiver == name for message in asks):
-                question = "Is it blocked, or does it skip the reply when it denies a vote?"
-                return Cause(ELECTION, f"{begins} {name} answers no RequestVote.", question, "F2.Followers.1")
-            runs = sum(candidate == name for candidate, _ in elections)
-            if answers == {False} and FEW * runs < len(elections):  # after a lost RequestVote, its timer may run out
-                itself = f"runs only {counted(runs, 'time')}" if runs else "never runs"
-                evidence = f"{begins} {name} rejects every vote but {itself} itself."
-                return Cause(ELECTION, evidence, "Does a rejected RequestVote restart its timer?", "F2.Followers.2")
-        denials = [message for message in replies if message.answer is False]
-        split = sum((message.sender, message.term) in elections for message in denials)
-        if 2 * split > len(denials):
-            evidence = f"{begins} {split} of {len(denials)} votes are denied by a candidate of the same term."
-            return Cause(ELECTION, evidence, "Does each election draw a new random timeout?", "F2.Candidates.1.3")
-        evidence = f"{begins} {len(denials)} of {counted(len(replies), 'vote')} are denied."
-        question = "Is voted_for cleared in a new term, and is a log that is just as long up-to-date?"
-        return Cause(ELECTION, evidence, question, "F2.RequestVote.2, F2.AllServers.2")
+                voters_by_election[message.receiver, message.term].add(message.sender)
+        for (candidate, term), voters in voters_by_election.items():
+            if len(voters) + 1 >= self._majority:
+                evidence = f"In term {term}, {candidate} gets {counted(len(voters), 'vote')}, a majority with its own, "
+                evidence += "but sends no AppendEntries."
+                question = "Does a candidate count its own vote, and does a new leader send heartbeats at once?"
+                return Cause(ELECTION, evidence, question, "F2.Candidates.2, F2.Leaders.1")
+        return None
 
     def _without_a_candidate(self) -> Cause:
         evidence = f"None of {listed(self._connected)} sends heartbeats or starts an election."
@@ -238,6 +228,36 @@ class Stall:
         asked = (each for each in self._arrived if each.receiver == server and each.sender not in self._names)
         answers = (each for each in self._sent if each.sender == server and each.receiver not in self._names)
         return f"From clients, {server} gets {kinds(asked)}; it answers with {kinds(answers)}."
+
+
+def _of_a_voter(
+    name: str, requests: list[Message], replies: list[Message], elections: set[tuple[str, int]]
+) -> Optional[Cause]:
+    """Return how this server keeps the others from winning an election; None if it does not."""
+    answers = {reply.answer for reply in replies if reply.sender == name}
+    is_asked = any(request.receiver == name for request in requests)
+    if is_asked and not answers:
+        question = "Is it blocked, or does it skip the reply when it denies a vote?"
+        return Cause(ELECTION, f"{name} answers no RequestVote.", question, "F2.Followers.1")
+    own_elections = sum(candidate == name for candidate, _ in elections)
+    rarely_runs = FEW * own_elections < len(elections)  # after a lost RequestVote, its timer may run out
+    if answers == {False} and rarely_runs:
+        runs = f"runs only {counted(own_elections, 'time')}" if own_elections else "never runs"
+        evidence = f"{name} rejects every vote but {runs} itself."
+        return Cause(ELECTION, evidence, "Does a rejected RequestVote restart its timer?", "F2.Followers.2")
+    return None
+
+
+def _of_denied_votes(replies: list[Message], elections: set[tuple[str, int]]) -> Cause:
+    """Return why votes are denied: mostly because the voters run themselves, or for another reason."""
+    denials = [reply for reply in replies if reply.answer is False]
+    denials_by_rivals = sum((denial.sender, denial.term) in elections for denial in denials)
+    if 2 * denials_by_rivals > len(denials):
+        evidence = f"{denials_by_rivals} of {len(denials)} votes are denied by a candidate of the same term."
+        return Cause(ELECTION, evidence, "Does each election draw a new random timeout?", "F2.Candidates.1.3")
+    evidence = f"{len(denials)} of {counted(len(replies), 'vote')} are denied."
+    question = "Is voted_for cleared in a new term, and is a log that is just as long up-to-date?"
+    return Cause(ELECTION, evidence, question, "F2.RequestVote.2, F2.AllServers.2")
 
 
 def end_of(request: AppendEntries) -> int:
