@@ -1,7 +1,6 @@
-"""Whatever a server could do wrong shows within a few seeds; what is sound passes all (Fig. 3, §8).
+"""Random runs find these mistakes, some only after many seeds; what is sound passes all (Fig. 3, §8).
 
-Most mistakes are rules that are left out, as the rule book has it. The others are here. No schedule helps to find them
-but what a seed draws.
+Most mistakes are rules that are left out, as the rule book has it. The others are here. Each search begins at seed 0.
 """
 
 from __future__ import annotations
@@ -13,7 +12,9 @@ from typing import Any
 import pytest
 
 from raft_threads import replication, sessions
+from raft_threads.learn.exercises.section_5.schedules import an_acknowledgement_arrives_late
 from raft_threads.learn.rules import RULES
+from raft_threads.learn.rules.play_schedule import loss_in, play
 from raft_threads.learn.simulation.run import Plan, run
 from raft_threads.learn.simulation.sweep import Summary
 from raft_threads.server import disk_thread, monitor, node
@@ -138,28 +139,27 @@ FOUND_BY: dict[Any, set[str]] = {
     "F2.State.2": {"Persistence"},
     "F2.RequestVote.2.1": {"One Vote per Term", "Election Safety"},
     "F2.RequestVote.2.2": {"Election Restriction"},
-    "F2.AppendEntries.2": {"ValueError", "Log Matching", "Server State"},
+    "F2.AppendEntries.2": {"ValueError", "Log Matching", "Server State", "Commitment"},
     "F2.AppendEntries.5": {"Server State", "Commitment"},
     "F2.Leaders.4": {"Commitment"},
-    "S8.5": {"NotLinearizable"},
     snapshot_forgets_the_sessions: {"State Machine Safety"},
     state_is_read_without_the_lock: {"WithoutTheLock"},
     if_for_while_around_the_wait_for_the_disk: {"AssertionError"},
     if_for_while_around_the_wait_for_something_to_do: {"Election Timeout"},
     commit_does_not_wake_the_applier: {"ForgottenWakeUp"},
     the_search_for_sleepers_overlooks_the_applier: {"ForgottenWakeUp"},
-    the_end_of_a_write_wakes_no_thread: {"NoProgress"},
     a_rename_is_not_synced: {"StorageError", "Persistence"},
 }
-# These take longer to find.
+# These take longer to find. docs/simulation.md says how rarely a seed does.
 RARE: dict[Any, set[str]] = {
-    "F2.AppendEntries.4": {"Server State", "Persistence", "Leader Completeness"},
+    "F2.AppendEntries.4": {"Server State", "Persistence", "Leader Completeness", "IndexError"},
     "S6.1": {"Membership"},
     "S6.4": {"Election Safety", "Commitment"},
     "S6.6": {"Election Safety", "Commitment", "Server State"},
     "S7.1": {"Snapshots", "State Machine Safety"},
+    "S8.5": {"NotLinearizable"},
     "S8.8": {"NotLinearizable"},
-    reply_of_an_old_term_is_believed: {"Commitment", "Log Matching"},
+    the_end_of_a_write_wakes_no_thread: {"NoProgress"},  # every seed finds it, but only after a long wait
     followers_answer_before_fsync: {"Persistence"},
 }
 
@@ -177,14 +177,17 @@ def test_a_planted_bug_is_found_and_named(mistake: Any, signs: set[str], seeds: 
     with pytest.MonkeyPatch.context() as patch, RULES[mistake].left_out() if mistake in RULES else nullcontext():
         if callable(mistake):
             mistake(patch)
-        # A seed that finds it soon, so the test is short.
-        first = {"S8.5": 36, the_end_of_a_write_wakes_no_thread: 3, reply_of_an_old_term_is_believed: 836}.get(
-            mistake, 2
-        )
-        results = (run(Plan(seed, 3, seconds, profile)) for seed in range(first, first + seeds))
+        results = (run(Plan(seed, 3, seconds, profile)) for seed in range(seeds))
         result = next(result for result in results if result.failure is not None)
     assert result.failure in signs, result.report
     assert f"--seed {result.plan.seed} --servers 3 --seconds {seconds} --profile {profile}" in result.report
+
+
+def test_a_believed_old_reply_is_found_by_a_schedule_since_seeds_hardly_ever_do(monkeypatch) -> None:
+    assert play(an_acknowledgement_arrives_late).error is None
+    reply_of_an_old_term_is_believed(monkeypatch)
+    outcome = play(an_acknowledgement_arrives_late, checks=False)
+    assert loss_in(outcome.error).property == "Leader Completeness"
 
 
 @pytest.mark.parametrize(
