@@ -141,7 +141,6 @@ class Moments:
 
     def _election_values(self, event: events.Event) -> dict[str, Any]:
         """Return what `event` changes about the timer, the votes, and who may vote."""
-        votes = self.known.get(event.server, {}).get("votes") or {}
         if isinstance(event, events.Restarted):
             return {"votes": None, **configuration(event.start.configuration)}
         if isinstance(event, events.ElectionTimerSet):
@@ -150,12 +149,16 @@ class Moments:
         if isinstance(event, events.BecameCandidate):
             return {"votes": {event.server: True}}
         if isinstance(event, events.VoteReceived):
-            return {"votes": {**votes, event.voter: event.granted}}
+            return {"votes": {**self._votes_of(event.server), event.voter: event.granted}}
         if isinstance(event, events.ReplyReceived) and is_vote_in(event.state.term, event.reply):  # also after a win
-            return {"votes": {**votes, event.peer: True}}
+            return {"votes": {**self._votes_of(event.server), event.peer: True}}
         if isinstance(event, events.ConfigurationChanged):
             return configuration(event.configuration)
         return {}
+
+    def _votes_of(self, server: str) -> dict[str, bool]:
+        """Raises KeyError for a server that has never started, which shows that a trace is damaged."""
+        return self.known[server].get("votes") or {}
 
     def _applied_values(self, event: events.Event) -> dict[str, Any]:
         """Follow `event` in our copy of the server's state machine. Return what it and the snapshot now hold."""
