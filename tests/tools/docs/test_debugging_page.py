@@ -31,7 +31,13 @@ def without_what_changes(answer: str) -> str:
     return re.sub(r"(?<=\.py)(\(\d+\)|:\d+)", "", answer)
 
 
-@pytest.mark.parametrize("command, text", STARTS, ids=[command.split()[-1] for command, _ in STARTS])
+def session(command: str, text: str):
+    """The first session on the page also starts a figure in pdb, and test_stepping_commands.py also runs `step`."""
+    name = command.split()[-1]
+    return pytest.param(command, text, id=name, marks=[pytest.mark.repeats] * (name in ("figure-8", "F2.Leaders.4")))
+
+
+@pytest.mark.parametrize("command, text", [session(*start) for start in STARTS])
 def test_what_the_page_says_can_be_typed_and_is_answered_as_it_says(command: str, text: str) -> None:
     """From an election to Fig. 8, and to the rule that forbids to commit by counting (§5.4.2)."""
     if sys.version_info[:3] == (3, 13, 0) and "election.begin_election" in command:

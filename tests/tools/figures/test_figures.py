@@ -25,7 +25,9 @@ def scene(name: str, title: str) -> Moment:
 # All of them
 
 
-@pytest.mark.parametrize("name", FIGURES)
+@pytest.mark.parametrize(
+    "name", [name if name == "figure-7" else pytest.param(name, marks=pytest.mark.repeats) for name in FIGURES]
+)
 def test_a_figure_is_the_same_each_time_and_plain_text(name: str) -> None:
     text, _ = printed(name)
     for moment in played(name):

@@ -246,6 +246,7 @@ def test_the_simulator_is_not_loaded_to_list_or_show_rules() -> None:
     assert last.startswith("0 0 0 0 0 ") and "simulation.scheduler" not in last
 
 
+@pytest.mark.repeats
 def test_commands_say_the_same_if_python_drops_docstrings(tmp_path: Path) -> None:
     """`python3 -OO` does. Some of their sentences are docstrings."""
     (tmp_path / "raft.py").write_text(file_with("own vote not counted"), encoding="utf-8")
@@ -261,6 +262,12 @@ def test_commands_say_the_same_if_python_drops_docstrings(tmp_path: Path) -> Non
         return (printed + page).decode(errors="replace").split()
 
     assert said("-OO") == said()
+
+
+def test_a_docstring_that_python_has_dropped_is_read_from_the_source() -> None:
+    code = "from raft_threads.cli.docstrings import docstring_of as it; print(it.__doc__, it(it))"
+    printed = subprocess.check_output([sys.executable, "-OO", "-c", code], env=environment(), text=True)
+    assert printed.startswith("None Return ")
 
 
 def test_break_shows_the_earlier_steps_that_its_story_turns_on(say: Say) -> None:

@@ -102,8 +102,10 @@ def test_what_cannot_be_simulated_gets_one_line_with_its_place(old, new, complai
 
 def test_a_loop_that_never_comes_back_to_the_simulator_is_ended(tmp_path, say, monkeypatch):
     def hurry():
-        monkeypatch.setattr(watchdog, "INTERVAL", 0.005)
+        watchdog.LOOKS = 12
 
+    monkeypatch.setattr(watchdog, "INTERVAL", 0.005)
+    monkeypatch.setattr(watchdog, "LOOKS", 10**9)
     monkeypatch.setattr("builtins.hurry", hurry, raising=False)  # only then, since a busy machine is slow to get there
     server = edited(tmp_path, ELECTS, "while True: hurry()")
     code, _, errors = say("run_demo.py", "simulate", "--server", server, "--seed", 0)

@@ -26,11 +26,11 @@ def watchdog(world: World) -> AbstractContextManager[None]:
         return {task.thread.ident: (task, task.parkings)}
 
     def is_stuck(thread: int, looks: int) -> None:
-        if looks == LOOKS:
+        if looks > LOOKS + 2 and scheduler.failure is not None:  # it swallows the exception, or waits inside of C code
+            scheduler.abandon(scheduler.current)
+        elif looks >= LOOKS:
             lines = world.lines(sys._current_frames().get(thread))
             scheduler.failure = scheduler.failure or world.refusal(STUCK, lines)
             interrupt(thread, Killed)
-        elif looks > LOOKS + 2:  # it swallows the exception, or waits inside of C code
-            scheduler.abandon(scheduler.current)
 
     return watching(running_thread, is_stuck, INTERVAL)
