@@ -283,7 +283,7 @@ def test_a_server_stops_and_says_why_if_python_starts_no_more_threads(tmp_path, 
         with monkeypatch.context() as ending:
             ending.setattr(threading.Thread, "start", start)
             with socket.create_connection(server.cluster["n1"], PATIENCE), server.node.monitor.lock:
-                server.node.monitor.stopping_began.wait(PATIENCE)
+                server.node.monitor.stopping_began.wait_for(lambda: server.node.monitor.stopping, PATIENCE)
         assert "keep the main thread running" in str(failure_of(server.node))
         assert all_threads_end(), "or the process would never end"
     assert len(caplog.records) == 1 and not caplog.records[0].exc_info

@@ -5,7 +5,12 @@ from pages import PAGES
 from refresh_pages import COMMAND, refreshed
 
 
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
+def marks_of(page):
+    """The tests of `explore` make the same searches."""
+    return [pytest.mark.repeats] if "<!-- explored: " in page.text else []
+
+
+@pytest.mark.parametrize("page", [pytest.param(page, id=page.name, marks=marks_of(page)) for page in PAGES])
 def test_every_box_shows_what_the_source_and_real_runs_give(page):
     assert page.text == refreshed(page.text), f"run {COMMAND}, and check that the text around the boxes still fits"
 

@@ -23,8 +23,9 @@ ELECTS = "election.begin_election(self.state)"
 def simulate(tmp_path, say, monkeypatch):
     """Simulate first_server.py with an edit, in a folder of its own, until its servers have committed a command."""
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(Run, "hold_back", lambda self, of_leader: None)
-    monkeypatch.setattr(Run, "lose_follower", lambda self: None)
+    for part in ("hold_back", "lose_follower", "end"):
+        monkeypatch.setattr(Run, part, lambda self, *more: None)
+    monkeypatch.setattr(Run, "recover", lambda self, recover=Run.recover: self.acknowledged or recover(self))
 
     def simulate(old, new, *options):
         text = Path(FIRST_SERVER).read_text(encoding="utf-8")
