@@ -331,23 +331,25 @@ def thread_failed(error: BaseException) -> None:
         return
     places = ((frame.f_code.co_filename, number) for frame, number in walk_tb(error.__traceback__))
     lines = tuple(line for line in places if line[0] in world.sources)
-    what = " ".join(me.process.disk._as_named_by_the_server(f"{type(error).__name__}: {error}").split()).rstrip(":.")[
-        :200
-    ]
+    text = me.process.disk._as_named_by_the_server(f"{type(error).__name__}: {error}")
+    what = " ".join(text.split()).rstrip(":.")[:200]
     if lacking := _what_the_stand_ins_lack(error):
         world.refuse(f"{lacking} can't be simulated; do without it", lines)
     if is_starting and (me.process.name not in world.states.latest or isinstance(error, SystemExit)):
         world.refuse(what, lines)
-    is_network_error = isinstance(error, (ConnectionError, TimeoutError)) or me.saw_the_end
     step = world.note(kind.DONE, f"raises {type(error).__name__}", "network" if me.calling else "", lines)
-    if is_network_error:
+    if isinstance(error, (ConnectionError, TimeoutError)) or me.saw_the_end:
         me.process.ended[me.name] = step
         world.end_step()
         world._note_end()
-        return
-    mistake = explain.Mistake(f"{me.name} ends with {what}.")
-    is_a_slip = isinstance(error, (AttributeError, NameError, TypeError, RuntimeError))  # no other thread is to blame
-    world.fail((None if is_a_slip else explain.collision(me, mistake)) or explain.alone(me, mistake))
+    else:
+        world.fail(_why_it_raised(me, error, explain.Mistake(f"{me.name} ends with {what}.")))
+
+
+def _why_it_raised(thread: ServerThread, error: BaseException, mistake: explain.Mistake) -> explain.Mistake:
+    if isinstance(error, (AttributeError, NameError, TypeError, RuntimeError)):  # a slip: no other thread is to blame
+        return explain.alone(thread, mistake)
+    return explain.collision(thread, mistake) or explain.alone(thread, mistake)
 
 
 # What our stand-ins stand for, by the name that an AttributeError gives them.

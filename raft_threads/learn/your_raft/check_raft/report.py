@@ -131,15 +131,20 @@ def wrong_answers(window: Window, cluster: Cluster) -> Mistake:
 
 def _answer_of_deposed_leader(read: Operation, record: Record) -> str:
     """Return a sentence if the server that answered this read had been replaced as leader; otherwise nothing."""
-    earlier = [step for step in record.traffic if step.when <= (read.returned_at or 0.0)]
-    answer = next((step for step in reversed(earlier) if step.message.receiver == read.process), None)
-    if answer is None:
+    answers = [step for step in record.traffic if step.message.receiver == read.process]
+    earlier = [step for step in answers if step.when <= (read.returned_at or 0.0)]
+    if not earlier:
         return ""
-    server = answer.message.sender
-    shown = [line.fields for line in record.shown if line.place < answer.place]
-    own = next((fields for fields in reversed(shown) if fields["server"] == server), None)
-    newest = max((each for each in shown if each["role"] == LEADER), key=lambda each: each["term"], default=None)
-    if own is None or newest is None or own["role"] != LEADER or own["term"] == newest["term"]:
+    answer, server = earlier[-1], earlier[-1].message.sender
+    own: Mapping[str, Any] = {}
+    newest: Mapping[str, Any] = {"term": -1}
+    for line in record.shown:
+        if line.place < answer.place:
+            if line.fields["server"] == server:
+                own = line.fields
+            if line.fields["role"] == LEADER and line.fields["term"] > newest["term"]:
+                newest = line.fields
+    if own.get("role") != LEADER or own["term"] == newest["term"]:
         return ""
     successor = f"{newest['server']} already led term {newest['term']}"
     return f"{server}, the leader of term {own['term']}, answered the read ({answer.place}) when {successor}."
