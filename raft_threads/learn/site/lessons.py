@@ -188,6 +188,7 @@ CUTS = {
         "prev_log_index < log.start.last_included_index or log.term_at(prev_log_index) == prev_log_term",
         "True",
     ),
+    "F2.Leaders.2": Cut("No reply before the commit"),
     "F2.Leaders.4": Cut("The condition that Figure 8 is about", " and state.log.term_at(n) == state.current_term"),
     "F2.State.2": Cut("Write the vote down before you give it"),
     "F2.Candidates.1.3": Cut(
