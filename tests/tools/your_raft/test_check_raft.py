@@ -343,7 +343,9 @@ def test_nine_of_ten_runs_name_a_mistake_and_none_blames_a_sound_program(
     folders = [tmp_path_factory.mktemp("run") for _ in range(10 if variant.rule else 5)]
     with ThreadPoolExecutor(2) as pool:
         runs = list(pool.map(lambda folder: check_variant(variant, folder), folders))
-    misses = [run for run in runs if (run.returncode, rule_named(run.stdout)) != (bool(variant.rule), variant.rule)]
+    # The first mistake is reported, and the messages may show one before the printed states do.
+    right = {(bool(variant.rule), rule) for rule in (variant.rule, rule_without_states(name))}
+    misses = [run for run in runs if (run.returncode, rule_named(run.stdout)) not in right]
     if variant.rule:  # a mistake may stall the servers before it shows; then the explanation must name the rule
         misses = [run for run in misses if f"{variant.rule})" not in run.stderr]
     assert len(misses) <= (1 if variant.rule else 0), misses
