@@ -17,14 +17,13 @@ class DirectoryThread(Worker):
     def __init__(self, monitor: Monitor, storage: FileStorage) -> None:
         super().__init__(monitor, "directory")
         self._storage = storage
-        self._check_at = monitor.now() + _CHECK_EVERY
 
-    def due_at(self) -> float:
-        """Return when to look again."""
-        return self._check_at
+    def main(self) -> None:
+        """Raise StorageError, which stops the server, once its files are gone.
 
-    def work(self) -> None:
-        """Raise StorageError, which stops the server, if its files are gone."""
-        with self._monitor.unlocked:
-            self._storage._check_that_files_exist()
-        self._check_at = self._monitor.now() + _CHECK_EVERY
+        No step of Raft gives this thread work. So it leaves `sleeps_until` at 0, and `react` need not ask it.
+        """
+        with self._monitor.lock:
+            while not self.wake.wait_for(lambda: self.ended, _CHECK_EVERY):
+                with self._monitor.unlocked:
+                    self._storage._check_that_files_exist()
