@@ -443,10 +443,8 @@ def test_a_figure_about_logs_gives_them_the_large_space(page: Browser, url: str,
     assert colour == ink and size > 0.75 * large
     assert page.ask(OVERLAPS) == []
     page.resize(390, 800)
-    page.press("Escape")  # waits for the next frame
     assert box_of(page, ".log-card")["bottom"] < min(box_of(page, "footer")["top"], box_of(page, ".ring")["top"])
     page.resize(390, 1000)
-    page.press("Escape")
     assert page.ask(OVERLAPS) == []
 
 
