@@ -18,6 +18,7 @@ from raft_threads.entry_format import BadLine
 from raft_threads.server._machine_code import is_stub, reads_live_state
 from raft_threads.server.network.client_messages import MACHINE_FAILED, QueryFailed
 from raft_threads.server.storage.interface import StorageError
+from raft_threads.server.system.runtime import _has_left_the_debugger
 from raft_threads.state_machine import LazyRecords, StateMachine
 
 logger = logging.getLogger(__name__)
@@ -243,13 +244,9 @@ class CheckedMachine:
 
     def _raised(self, method: str, error: BaseException) -> str:
         """Return what `method` raised, and at which line of the method's own file."""
-        if isinstance(error, BdbQuit):  # typing `q` at a breakpoint in the method is no mistake
-            raise error
-        frames = [frame for frame in traceback.extract_tb(error.__traceback__) if frame.filename != __file__]
-        if isinstance(error, SystemExit) and any(
-            frame.name == "do_quit" for frame in frames
-        ):  # that is `q` from Python 3.14 on
+        if _has_left_the_debugger(error):  # that is no mistake of the method
             raise BdbQuit from None
+        frames = [frame for frame in traceback.extract_tb(error.__traceback__) if frame.filename != __file__]
         own = [frame for frame in frames if frame.filename == frames[0].filename]
         where = f" ({os.path.basename(own[-1].filename)}, line {own[-1].lineno})" if own else ""
         text = " ".join("".join(traceback.format_exception_only(type(error), error)).split())

@@ -409,7 +409,7 @@ class Scheduler:
 
     def _tell_where_it_happened(self, error: BaseException) -> None:
         """Add thread, time and seed to an error that is raised in main: the traceback does not have them."""
-        if isinstance(error, BdbQuit):  # leaving the debugger is no error, and before Python 3.11 a note is printed
+        if isinstance(error, (BdbQuit, _NoThreadLeft)):  # no fault of the run; before Python 3.11, a note is printed
             return
         task = self.failed_task or self.main
         add_note(error, f"in {task.name} at {self.now_ns / SECOND:.6f} s of virtual time, seed {self.seed}")

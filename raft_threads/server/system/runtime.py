@@ -9,6 +9,8 @@ from __future__ import annotations
 import random
 import threading
 import time
+import traceback
+from bdb import BdbQuit
 from dataclasses import dataclass
 from typing import Any
 
@@ -29,6 +31,13 @@ class Runtime:
 def _python_is_ending(error: BaseException) -> bool:
     """Return whether a thread could not start because the main thread has ended, as on Python 3.12.0 to 3.12.2."""
     return isinstance(error, RuntimeError) and "interpreter shutdown" in str(error)
+
+
+def _has_left_the_debugger(error: BaseException) -> bool:
+    """Return whether `error` comes from typing `q` at a breakpoint. From Python 3.14 on, pdb calls `sys.exit` then."""
+    if isinstance(error, SystemExit):
+        return any(frame.f_code.co_name == "do_quit" for frame, _ in traceback.walk_tb(error.__traceback__))
+    return isinstance(error, BdbQuit)
 
 
 class _NoThreadLeft(BaseException):

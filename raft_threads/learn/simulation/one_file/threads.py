@@ -21,6 +21,7 @@ from raft_threads.learn.simulation.one_file.records import ServerThread
 from raft_threads.learn.simulation.one_file.world import World
 from raft_threads.learn.simulation.policies import MILLISECOND
 from raft_threads.learn.simulation.scheduler import SECOND
+from raft_threads.server.system.runtime import _has_left_the_debugger
 from raft_threads.server.system.streams import printable
 
 
@@ -324,8 +325,8 @@ def current_thread() -> Any:
 def thread_failed(error: BaseException) -> None:
     """Report the exception that ends a thread. A broken connection may end one, if the server works without it."""
     world, me = World.current, World.current.me
-    if isinstance(error, BdbQuit):
-        world.scheduler.fail(error)
+    if _has_left_the_debugger(error):
+        world.scheduler.fail(BdbQuit())
     is_starting = me.process.server is None and me.name.endswith("/main")
     if me.task.doomed or (isinstance(error, SystemExit) and not is_starting):
         return
