@@ -9,6 +9,7 @@ required argument `key`, an optional one `via`, and an optional one `timeout` th
 import ast
 import inspect
 import sys
+from enum import EnumMeta
 from importlib import import_module
 from pathlib import Path
 
@@ -16,6 +17,8 @@ from pathlib import Path
 def arguments_of(thing):
     """Return the arguments of a function or class as words, or None if it takes any, or is something else."""
     if not (inspect.isfunction(thing) or inspect.ismethod(thing) or inspect.isclass(thing)):
+        return None
+    if isinstance(thing, EnumMeta):  # its arguments are Python's own, and differ between versions
         return None
     try:
         parameters = inspect.signature(thing).parameters.values()

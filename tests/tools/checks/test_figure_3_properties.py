@@ -5,6 +5,7 @@ All runs are made by hand: `tests/helpers/telling.py` has the verbs.
 
 from __future__ import annotations
 
+import gc
 import pickle
 import sys
 from itertools import count
@@ -307,11 +308,13 @@ def calls_for_one_more_entry(length: int) -> int:
         nonlocal calls
         calls += "/checks/" in frame.f_code.co_filename
 
+    gc.disable()  # or the collector might close a generator that another test has left, and that would count
     sys.setprofile(count)
     try:
         told.go_on(f"append n1; replicate n1 n2 n3; commit n1 {length + 1}")
     finally:
         sys.setprofile(None)
+        gc.enable()
     return calls
 
 
