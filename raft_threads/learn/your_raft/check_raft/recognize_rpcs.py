@@ -7,7 +7,6 @@ delivered, but neither judged nor drawn.
 from __future__ import annotations
 
 import re
-from dataclasses import replace
 from functools import lru_cache
 from itertools import count
 from typing import Any, Optional, Union
@@ -77,8 +76,11 @@ class Messages:
             self.has_forwards |= is_for_clients
             has_list = any(isinstance(value, list) and value for value in fields.all.values())
             unread = not is_for_clients and (has_list or has_snapshot or "snapshot" in name)
-            message = Message(sender, receiver, kind_of(body), is_for_clients=is_for_clients, has_unread_entries=unread)
-            return replace(message, _numbers=frozenset(re.findall(_LIKE_A_KEY, str(body))))
+            kind = kind_of(body)
+            keys = frozenset(re.findall(_LIKE_A_KEY, str(body)))
+            return Message(
+                sender, receiver, kind, is_for_clients=is_for_clients, has_unread_entries=unread, _numbers=keys
+            )
         if rpc.reply is not None:
             is_named = bool(body.get("in_reply_to")) and not self._ids_repeat
             return Message(sender, receiver, kind_of(body), rpc, answer_in(fields, rpc), is_named)
