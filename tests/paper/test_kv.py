@@ -91,7 +91,8 @@ def test_compare_and_swap_changes_a_value_only_if_it_is_the_expected_one(items, 
     "command",
     [b"", b"\xff", b"null", b"[]", b"{}", b'{"op":"put"}', b'{"op":"put","key":1,"value":"x"}', b'{"op":["put"]}']
     + [b'{"op":"put","key":"x","value":1}', b'{"op":"append","key":"x","value":null}', b'{"op":"get","key":[]}']
-    + [b'{"op":"fly","key":"x"}', b'{"op":"cas","key":"x","expected":1,"value":"y"}', b"[" * 100_000],
+    + [b'{"op":"fly","key":"x"}', b'{"op":"cas","key":"x","expected":1,"value":"y"}', b"[" * 100_000]
+    + [b'{"op":"put","key":"x","value":"1"} 2', b'{"op":"put","key":"x","value":"1"}\x0c'],
 )
 def test_a_command_that_makes_no_sense_changes_nothing_and_gets_a_result(command):
     """§2: The command is in every server's log, and all must compute the same result."""
@@ -101,6 +102,15 @@ def test_a_command_that_makes_no_sense_changes_nothing_and_gets_a_result(command
 
     assert result == NOT_A_COMMAND
     assert store.items == {}
+
+
+def test_blanks_around_a_command_make_no_difference():
+    """§2: JSON allows them, and other people's clients may send them."""
+    store = KeyValueStore()
+
+    store.apply(b' \t\r\n{"op":"put","key":"x","value":"1"} \t\r\n')
+
+    assert store.items == {"x": "1"}
 
 
 # Counters
@@ -261,13 +271,14 @@ def test_text_that_is_not_unicode_is_refused_at_the_clients_edge():
     [
         ("[" * 800 + "]" * 800, True),
         ("[" * 901 + "]" * 901, False),
+        ('{"a":' * 901 + "1" + "}" * 901, False),
         ('{"a":' * 2000 + "1" + "}" * 2000, False),
         ('"' + '[\\"' * 2000 + '"', True),
         ("[" + "[]," * 2000 + "1]", True),
         ("9" * 4300, True),
         ("9" * 4301, False),
     ],
-    ids=["800 deep", "901 deep", "2000 deep", "brackets in text", "2000 wide", "4300 digits", "4301 digits"],
+    ids=["800 deep", "901 lists", "901 objects", "2000 deep", "in text", "2000 wide", "4300 digits", "4301 digits"],
 )
 def test_whether_a_command_is_applied_does_not_depend_on_pythons_own_limits(extra: str, is_applied: bool) -> None:
     """§2: Servers on different Pythons must get the same state."""
