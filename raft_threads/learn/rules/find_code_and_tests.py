@@ -51,10 +51,16 @@ def marked_tests() -> dict[str, list[str]]:
 def sentence_of(test: str) -> str:
     """Return what a test says: the first paragraph of its docstring, without the ids and sections before it."""
     file, _, name = test.partition("[")[0].partition("::")
-    module = ast.parse((ROOT / file).read_text(encoding="utf-8"))
+    module = _parsed((ROOT / file).read_text(encoding="utf-8"))
     function = next(each for each in module.body if isinstance(each, ast.FunctionDef) and each.name == name)
     says = " ".join((ast.get_docstring(function) or "").partition("\n\n")[0].split())
     return says.partition(": ")[2] or says
+
+
+@lru_cache(maxsize=32)
+def _parsed(text: str) -> ast.Module:
+    """Parse a file only once, although it has the tests of many rules."""
+    return ast.parse(text)
 
 
 def place_of(dotted: str) -> Place:

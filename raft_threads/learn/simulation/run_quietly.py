@@ -9,8 +9,12 @@ import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from multiprocessing import current_process
+from pathlib import Path
 
 from raft_threads.server.system.platforms import cores, has_default_policy, take_long_turns, use_cores
+
+# Where the core stands among the fields after a thread's name: `man proc_pid_stat` calls it "processor".
+_CORE_IN_STATUS = 36
 
 
 @contextmanager
@@ -24,9 +28,7 @@ def run_quietly() -> Iterator[None]:
     gc.disable()
     available = sorted(cores())
     if len(available) > 1:
-        # The processes of a pool are numbered, and so get different cores.
-        number = re.search(r"\d+$", current_process().name)
-        use_cores(0, {available[(int(number[0]) if number else os.getpid()) % len(available)]})
+        use_cores(0, {_best_core(available)})
     may_change_policy = has_default_policy()
     if may_change_policy:
         take_long_turns(0, True)
@@ -39,6 +41,21 @@ def run_quietly() -> Iterator[None]:
             use_cores(0, available)
         if collects:
             gc.enable()
+
+
+def _best_core(available: list[int]) -> int:
+    """Return the core on which this thread runs now: the system has chosen it, and knows which ones are busy.
+
+    The processes of a pool may all begin on the same core. But they are numbered, and so get different ones.
+    """
+    number = re.search(r"\d+$", current_process().name)
+    if number:
+        return available[int(number[0]) % len(available)]
+    try:
+        after_name = Path("/proc/thread-self/stat").read_bytes().rpartition(b")")[2]
+        return int(after_name.split()[_CORE_IN_STATUS])
+    except (OSError, IndexError):  # a sandbox may hide it
+        return available[os.getpid() % len(available)]
 
 
 @contextmanager
