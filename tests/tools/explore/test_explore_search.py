@@ -106,7 +106,7 @@ class Recording(Model):
     def __init__(self, symmetry):
         super().__init__(symmetry)
         self.reached = []
-        self.key = cache(lambda number, names: frozen(self.numbering.values[number], dict(zip(NAMES, names))))
+        self.key = cache(lambda number, names: hash(frozen(self.numbering.values[number], dict(zip(NAMES, names)))))
 
     def with_other_names(self, cluster):
         ways = [frozenset(self.key(number, names) for number in cluster) for names in permutations(NAMES)]

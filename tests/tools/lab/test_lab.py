@@ -473,6 +473,7 @@ def test_a_breakpoint_stops_the_cluster_and_the_page_is_told_where() -> None:
         with ThreadPoolExecutor() as page, ExitStack() as stack:
             stack.callback(lab.kill)
             page.submit(play_until_the_end, port)
+            next(line for line in lab.stdout if "begin_election()" in line)  # asking all the time would slow it down
             wait_until(lambda: json.loads(answer(port, "GET", "/where")[1]), "the cluster does not stop")
             where = json.loads(answer(port, "GET", "/where")[1])
     assert where["thread"].endswith("/election-timer") and where["place"].startswith("election.py:")
