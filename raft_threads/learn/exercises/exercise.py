@@ -75,7 +75,7 @@ def all_exercises() -> dict[str, Exercise]:
             found[rule.id] = Exercise(rule.id, rule.says, rule.read, module, (function,))
     for module in MODULES:
         text = (PROJECT / "raft_threads" / f"{module}.py").read_text(encoding="utf-8")
-        says = (ast.get_docstring(syntax_tree(text)) or "").partition("\n")[0]
+        says = (ast.get_docstring(_parsed(text)) or "").partition("\n")[0]
         names = [name for name, function in functions_in(text).items() if ast.get_docstring(function)]
         written = tuple(name for name in names if not name.endswith("__"))
         sections = ", ".join(re.findall(r"§[0-9.]*[0-9]", says))
@@ -101,12 +101,18 @@ def exercise_named(text: str) -> Exercise:
 def functions_in(text: str) -> dict[str, ast.FunctionDef]:
     """Return the functions and methods in a file's text by their names."""
     found: dict[str, ast.FunctionDef] = {}
-    for node in syntax_tree(text).body:
+    for node in _parsed(text).body:
         if isinstance(node, ast.FunctionDef):
             found[node.name] = node
         elif isinstance(node, ast.ClassDef):
             found.update({f"{node.name}.{each.name}": each for each in node.body if isinstance(each, ast.FunctionDef)})
     return found
+
+
+@lru_cache(maxsize=16)
+def _parsed(text: str) -> ast.Module:
+    """Parse a file only once, although a check asks for its functions several times. No caller changes the tree."""
+    return syntax_tree(text)
 
 
 def read_source(path: Path) -> str:

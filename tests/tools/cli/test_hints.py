@@ -91,6 +91,9 @@ def installed_as_pip_does_it(tmp_path_factory: pytest.TempPathFactory) -> Place:
     """The package and its pages below one prefix, whose name has a `%`. To build a wheel would need the network."""
     prefix = tmp_path_factory.mktemp("prefix") / "100%"
     shutil.copytree(ROOT / "raft_threads", prefix / "lib" / "raft_threads")
+    if sys.pycache_prefix:  # otherwise the bytecode was copied along
+        ours, theirs = (Path(sys.pycache_prefix, *each.parts[1:], "raft_threads") for each in (ROOT, prefix / "lib"))
+        shutil.copytree(ours, theirs, ignore=shutil.ignore_patterns("*.pyc.*"))  # those are just being written
     shutil.copytree(ROOT / "docs", prefix / hints.DOCS)
     return place_in(prefix.parent, f"{sys.executable} -m raft_threads", PYTHONPATH=str(prefix / "lib"))
 

@@ -264,6 +264,7 @@ def test_an_endless_loop_is_named_with_its_line(
 ) -> None:
     """It runs only once, until the watchdog's patience ends: that takes less than 5 s."""
     monkeypatch.setattr(watchdog, "PATIENCE", 0.5)
+    monkeypatch.setattr(watchdog, "INTERVAL", 0.05)
     interruptions = []
     monkeypatch.setattr(watchdog.DoesNotReturn, "__init__", lambda self: interruptions.append(function))
     said = " ".join(said_of(SOLVED.replace(ours, theirs, 1), tmp_path).split())

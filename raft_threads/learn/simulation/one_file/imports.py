@@ -19,7 +19,7 @@ import sys
 import threading
 import time
 from functools import lru_cache, partial
-from types import ModuleType, SimpleNamespace
+from types import CodeType, ModuleType, SimpleNamespace
 from typing import Any, NoReturn, Optional
 
 from raft_threads.learn.simulation.one_file import files, sockets, threads
@@ -57,6 +57,21 @@ class Refused:
     __mro_entries__ = __getitem__ = __call__
 
 
+@lru_cache(maxsize=16)
+def _code_that_can_be_killed(text: str, path: str) -> CodeType:
+    """Compile `text`, with a first handler in each `try` that lets Killed pass.
+
+    A crash unwinds a thread with that exception, and a bare `except:` would keep the thread alive.
+    """
+    tree = ast.parse(text, path)
+    for node in ast.walk(tree):
+        if isinstance(node, ast.Try) and node.handlers:
+            raise_again = ast.ExceptHandler(ast.Name("__killed__", ast.Load()), None, [ast.Raise()])
+            ast.copy_location(raise_again, node.handlers[0])
+            node.handlers.insert(0, ast.fix_missing_locations(raise_again))
+    return compile(tree, path, "exec", dont_inherit=True)
+
+
 class Program:
     """A server's file. `sources` has its lines, and those of files beside it that it has imported."""
 
@@ -71,13 +86,7 @@ class Program:
             content = b"" if text else pathlib.Path(path).read_bytes()
             text = text or io.TextIOWrapper(io.BytesIO(content), encoding_of(content), "replace").read()
             self.sources[path] = tuple(text.split("\n"))
-            tree = ast.parse(text, path)
-            # A crash unwinds a thread with Killed. Without this handler, a bare `except:` would keep the thread alive.
-            for node in ast.walk(tree):
-                for first in getattr(node, "handlers", [])[:1] if isinstance(node, ast.Try) else []:
-                    again = ast.ExceptHandler(ast.Name("__killed__", ast.Load()), None, [ast.Raise()])
-                    node.handlers.insert(0, ast.copy_location(again, first))  # type: ignore[attr-defined]
-            return compile(ast.fix_missing_locations(tree), path, "exec", dont_inherit=True)
+            return _code_that_can_be_killed(text, path)
         except OSError as error:
             raise CannotSimulate(f"{path}: {error.strerror}; name a file like raft_threads/first_server.py") from error
         except (SyntaxError, ValueError) as error:
