@@ -70,7 +70,8 @@ class Model:
 
     def __init__(self, symmetry: bool = True) -> None:
         self._orders = list(permutations(range(3))) if symmetry else [(0, 1, 2)]
-        renamings = [{NAMES[old]: NAMES[new] for new, old in enumerate(order)} for order in self._orders]
+        other_orders = self._orders[1:]  # the first one changes no name
+        renamings = [{NAMES[old]: NAMES[new] for new, old in enumerate(order)} for order in other_orders]
         self.numbering = Numbering(renamings)
         self.calls = Calls()
         self._no_message = self.numbering.number_of(None)
@@ -115,7 +116,7 @@ class Model:
 
     def with_other_names(self, cluster: Cluster) -> list[Cluster]:
         """Return `cluster` under each way to name its servers."""
-        *servers, delayed, history = [self.numbering.renamed[number] for number in cluster]
+        *servers, delayed, history = map(self.numbering.renamed, cluster)
         return [
             (servers[first][way], servers[second][way], servers[third][way], delayed[way], history[way])
             for way, (first, second, third) in enumerate(self._orders)

@@ -6,6 +6,7 @@ import copy
 from collections import deque
 from collections.abc import Hashable, Mapping, Sequence
 from enum import Enum
+from functools import cache
 from typing import Any
 
 from raft_threads.configuration import Configuration
@@ -62,18 +63,21 @@ class Numbering:
 
     def __init__(self, renamings: Sequence[Renaming]) -> None:
         self.values: dict[int, Any] = {}
-        # For each value: the numbers of what the renamings make of it.
-        self.renamed: dict[int, list[int]] = {}
+        # Many values never become part of a cluster, and so need no other names.
+        self.renamed = cache(self._renamed)
         self._renamings = renamings
         self._numbers: dict[Hashable, int] = {}
 
     def number_of(self, value: Any) -> int:
         """Return the number of `value`, which must not change any more."""
         number = self._number_of_key(frozen(value, {}))
-        if number not in self.values:
-            self.renamed[number] = [self._number_of_key(frozen(value, names)) for names in self._renamings]
-            self.values[number] = value
+        self.values.setdefault(number, value)
         return number
+
+    def _renamed(self, number: int) -> list[int]:
+        """Return `number`, and the numbers of what the renamings make of its value."""
+        value = self.values[number]
+        return [number, *(self._number_of_key(frozen(value, names)) for names in self._renamings)]
 
     def _number_of_key(self, key: Hashable) -> int:
         return self._numbers.setdefault(key, len(self._numbers))
