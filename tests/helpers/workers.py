@@ -156,11 +156,11 @@ class Worker:
         """Report the finished tests to pytest and its plugins, as if they had run in this process."""
         results, self._results = self._results, []
         for test, reports in results:
-            hook = test.ihook
-            hook.pytest_runtest_logstart(nodeid=test.nodeid, location=test.location)
+            hook, location = test.ihook, reports[0].location  # `test.location` would look it up again
+            hook.pytest_runtest_logstart(nodeid=test.nodeid, location=location)
             for report in reports:
                 hook.pytest_runtest_logreport(report=report)
-            hook.pytest_runtest_logfinish(nodeid=test.nodeid, location=test.location)
+            hook.pytest_runtest_logfinish(nodeid=test.nodeid, location=location)
 
     def report_death(self) -> None:
         """Fail the test that the worker ran."""

@@ -22,6 +22,7 @@ from terminals import Terminal
 pytestmark = pytest.mark.skipif(not hasattr(os, "fork"), reason="this system can't fork a process")
 
 PYTEST = [sys.executable, "-m", "pytest", "-p", "all_cores", "-p", "no:randomly", "--processes=2", "--basetemp=tmp"]
+PYTEST += ["-p", "no:unraisableexception"]  # it ends each run with five collections of garbage
 # To open one end of a named pipe, a test waits until another process opens the other end.
 MIXED = """
 def test_fails():
