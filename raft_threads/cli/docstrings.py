@@ -22,3 +22,9 @@ def docstring_of(function: Callable[..., Any]) -> str:
 def syntax_tree(text: str, file: str = "<unknown>") -> ast.Module:
     """Parse `text`, and keep its docstrings. With `-OO`, `ast.parse` drops them from Python 3.14 on."""
     return cast(ast.Module, compile(text, file, "exec", ast.PyCF_ONLY_AST, dont_inherit=True, optimize=0))
+
+
+@lru_cache(maxsize=32)
+def _shared_syntax_tree(text: str) -> ast.Module:
+    """Parse a file only once, for callers that look up one function after another. They must not change the tree."""
+    return syntax_tree(text)
