@@ -46,6 +46,7 @@ def change_members(
     """Change the cluster's members (§6)."""
     deadline = monitor.now() + timeout
     with monitor.lock:
+        _wait_for_other_check(monitor, deadline)
         _wait_for_first_commit(monitor, deadline)
         change = WakeUp(monitor.runtime, monitor.lock)
     try:
@@ -58,6 +59,18 @@ def change_members(
     finally:
         _stop_waiting_for(monitor, change)
     return Configuration(tuple(new_members))
+
+
+def _wait_for_other_check(monitor: Monitor, deadline: float) -> None:
+    """Wait while `check_majority` checks another change. Call this with the lock held.
+
+    That change may be a slip, which must not block the corrected command.
+    """
+
+    def is_being_checked() -> bool:
+        return monitor.waiting.change_needs_check and not _lagging(monitor.state)
+
+    _callers.wait_until(monitor, lambda: not is_being_checked(), deadline)
 
 
 def _wait_for_first_commit(monitor: Monitor, deadline: float) -> None:

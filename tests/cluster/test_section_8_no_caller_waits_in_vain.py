@@ -157,6 +157,30 @@ def test_a_server_that_fails_while_a_new_one_catches_up_no_longer_counts_for_the
     cluster.put("x", "2")
 
 
+def test_a_change_that_will_be_rejected_does_not_block_the_corrected_one(simulated):
+    cluster = simulated(3, options=SERVER_OPTIONS)
+    n1 = cluster.node(cluster.elect("n1"))
+    cluster.put("x", "1")
+    cluster.crash("n2")
+    slip = outcome_of(cluster, lambda: n1.change_members(members("n1", "n2"), 10))
+    cluster.run_for(0.5)
+    assert slip == [], "n1 is still waiting for n2's answer"
+    assert n1.change_members(members("n1", "n3"), 10).servers == ("n1", "n3")
+    assert [type(each) for each in slip] == [NotExecuted]
+
+
+def test_of_two_good_changes_at_the_same_time_the_first_one_wins(simulated):
+    cluster = simulated(3, options=SERVER_OPTIONS)
+    n1 = cluster.node(cluster.elect("n1"))
+    cluster.put("x", "1")
+    first = outcome_of(cluster, lambda: n1.change_members(members("n1", "n2"), 10))
+    cluster.run_until(lambda: n1.state.catch_up is not None, "n1 checks the first change")
+    with pytest.raises(NotExecuted, match="another membership change is in progress"):
+        n1.change_members(members("n1", "n3"), 10)
+    cluster.run_for(1)
+    assert [each.servers for each in first] == [("n1", "n2")]
+
+
 # Transfers
 
 
