@@ -20,11 +20,13 @@ class WakeUp:
         """`_lock` is the node's lock. Callers of `succeed` and `fail` hold it, and callers of `wait` don't."""
         self._result: Optional[bytes] = None
         self._failure: Optional[Exception] = None
+        self._runtime = runtime
         self._clock = runtime.time
         self._lock = _lock or runtime.threading.RLock()
         self._own_lock = nullcontext() if _lock else self._lock  # for a WakeUp without a node
-        # Predicate: "`_is_over`". Notified by `succeed` and `fail`.
-        self._outcome_known = runtime.threading.Condition(self._lock)
+        # A condition is large, so it is made only when the caller waits. With one for each of 100,000 commands, the
+        # garbage collector would stop the leader for longer than an election timeout.
+        self._outcome_known: Any = None
 
     def wait(self, timeout: float) -> Optional[bytes]:
         """Return the result, or None after `timeout` seconds. Raises the exception given to `fail`."""
@@ -36,6 +38,9 @@ class WakeUp:
 
     def _sleep_until_over(self, deadline: float) -> None:
         with self._lock:
+            if self._outcome_known is None:
+                # Predicate: "`_is_over`". Notified by `succeed` and `fail`.
+                self._outcome_known = self._runtime.threading.Condition(self._lock)
             while not self._is_over() and self._clock.monotonic() < deadline:
                 self._outcome_known.wait(deadline - self._clock.monotonic())
 
@@ -47,12 +52,16 @@ class WakeUp:
         """Wake the caller with a result. Call either this or `fail`, once."""
         with self._own_lock:
             self._result = result
-            self._outcome_known.notify_all()
+            self._notify()
 
     def fail(self, failure: Exception) -> None:
         """Wake the caller with an exception. Call either this or `succeed`, once."""
         with self._own_lock:
             self._failure = failure
+            self._notify()
+
+    def _notify(self) -> None:
+        if self._outcome_known is not None:
             self._outcome_known.notify_all()
 
 

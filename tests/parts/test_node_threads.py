@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import re
 import threading
 import time
@@ -26,6 +27,20 @@ from raft_threads.timing import Timing
 QUICK = Timing(0.02, 0.04, 0.005)
 # What waits for the next heartbeat, or for as long as one, waits longer than any test.
 UNHURRIED = Timing(1000.0, 2000.0, 500.0)
+
+
+def test_a_command_that_nobody_waits_for_yet_has_no_condition() -> None:
+    """The garbage collector examines each one, and stops all threads meanwhile. A bulk load then deposes the leader."""
+
+    def conditions() -> int:
+        return sum(type(each) is threading.Condition for each in gc.get_objects())
+
+    with Bench() as bench:
+        bench.lead()
+        before = conditions()
+        proposals = [bench.node.submit(b"x") for _ in range(200)]
+        assert conditions() - before < len(proposals) / 2
+
 
 # The lock is free whenever something blocks
 
