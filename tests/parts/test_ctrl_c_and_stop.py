@@ -15,6 +15,7 @@ from raw_sockets import PATIENCE, RawClient, line
 
 import raft_threads
 from raft_threads.configuration import Member
+from raft_threads.server import raft_server
 from raft_threads.server.network.rpc_server import RpcServer
 
 PACKAGE = str(Path(raft_threads.__file__).parent)
@@ -191,6 +192,26 @@ def test_two_state_machines_may_each_stop_the_others_server(tmp_path, monkeypatc
         wait_until(lambda: server.node.status().role == "leader", "it is not elected")
         server.node.submit(other)
     assert all(map(has_stopped, servers))
+
+
+def test_a_state_machine_that_stops_a_slow_server_waits_for_it(tmp_path, monkeypatch):
+    monkeypatch.setattr("raft_threads.server.raft_server._SHORT_PATIENCE", 0.0)
+    began, may_end = threading.Event(), threading.Event()
+    checks = []
+    may_be_waited_for = raft_server._may_be_waited_for
+    monkeypatch.setattr(raft_server, "_may_be_waited_for", lambda: checks.append(may_be_waited_for()) or checks[-1])
+    slow = counter_with(apply=lambda self, command: began.set() or (may_end.wait(PATIENCE) and b""))
+    stopper = counter_with(apply=lambda self, command: first.stop() or str(may_end.is_set()).encode())
+    with serving(tmp_path / "a", slow) as (first, one), serving(tmp_path / "b", stopper) as (second, other):
+        one.query(b"total")
+        other.query(b"total")
+        first.node.submit(b"count")
+        began.wait(PATIENCE)
+        proposal = second.node.submit(b"stop")
+        wait_until(lambda: checks, "it does not stop")
+        may_end.set()
+        assert second.node.result_of(proposal, PATIENCE) == b"True"
+    assert not any(checks)
 
 
 @pytest.mark.parametrize("is_logging", [False, True])
