@@ -9,12 +9,10 @@ from __future__ import annotations
 from typing import Callable, Optional
 
 from raft_threads import reads
-from raft_threads.configuration import Configuration, Member
+from raft_threads.configuration import Configuration, Member, Members
 from raft_threads.messages import AppendEntries
 from raft_threads.server import _callers
-from raft_threads.server._members import give_up_change
 from raft_threads.server.monitor import Monitor
-from raft_threads.server.waiting_clients import WakeUp
 from raft_threads.state import Role, State
 
 # For how many seconds a server may be silent before it counts as down.
@@ -28,7 +26,7 @@ def roll_call(monitor: Monitor, is_enough: Callable[[set[str]], bool], deadline:
     """Send heartbeats, as for a read (§8); return the servers that answer, as soon as `is_enough` accepts them.
 
     Earlier answers don't count, because a server may have been killed a moment ago. Nor does a server that has lost
-    entries: it can't acknowledge new ones. Call this with the lock held. Raises NotLeader.
+    entries: it can't acknowledge new ones. Call this with the lock held, and look at the role afterwards.
     """
     state = monitor.state
     heartbeat_round = reads.begin_read(state)
@@ -42,46 +40,81 @@ def roll_call(monitor: Monitor, is_enough: Callable[[set[str]], bool], deadline:
         return state.role is not Role.LEADER or is_enough(answering())
 
     _callers.wait_until(monitor, is_over, min(deadline, monitor.now() + PATIENCE))
-    _callers.refuse_unless_leader(monitor)
     return answering()
 
 
-def check_majority(monitor: Monitor, change: WakeUp, deadline: float, probe: Optional[Probe]) -> None:
-    """Let the leader append C_old,new if majorities answer at the addresses in it. Otherwise give up the `change`.
+class MajorityCheck:
+    """Finds out whether a change to `new_members` would cost the cluster a majority."""
 
-    Call this without the lock, once the new servers have caught up: while they did, other servers may have failed.
-    """
-    state = monitor.state
-    with monitor.lock:
-        if monitor.waiting.change is not change or state.catch_up is None:
-            return
-        joint = Configuration(state.configuration.members, state.catch_up.new_members)
-        heartbeats = {member: _heartbeat_for(state, member.id) for member in _moved(state, joint)}
-    found: dict[str, bool] = {}
-    if probe is not None:
+    def __init__(self, monitor: Monitor, new_members: Members, deadline: float, probe: Optional[Probe]) -> None:
+        self._monitor = monitor
+        self._state = monitor.state
+        self._new = Configuration(new_members)
+        self._deadline = deadline
+        self._probe = probe
+        self._found: dict[Member, bool] = {}  # whether a server has answered at its new address
+
+    def probe_new_addresses(self) -> None:
+        """Look for the servers that get a new address. Call this first, without the lock."""
+        monitor = self._monitor
+        with monitor.lock:
+            if self._probe is None or self._state.role is not Role.LEADER:
+                return
+            heartbeats = {member: _heartbeat_for(self._state, member.id) for member in self._moved()}
         for member, heartbeat in heartbeats.items():
-            found[member.id] = probe(member, heartbeat, min(PATIENCE / 2, deadline - monitor.now()))
+            self._found[member] = self._probe(member, heartbeat, min(PATIENCE / 2, self._deadline - monitor.now()))
 
-    def running(answering: set[str]) -> set[str]:
-        return {server for server in joint.servers if found.get(server, server in answering)}
+    def objection(self, have_caught_up: bool) -> Optional[str]:
+        """Return why the change must not be appended, if it must not. Call this with the lock held.
 
-    with monitor.lock:
-        _callers.refuse_unless_leader(monitor)
-        answering = roll_call(monitor, lambda answering: joint.is_majority(running(answering)), deadline)
-        if monitor.waiting.change is not change:  # we have lost the leadership, and won it again
-            return
-        if joint.is_majority(running(answering)):
-            monitor.waiting.change_needs_check = False
-            monitor.react()
-        else:
-            give_up_change(monitor, _why_no_majority(joint, running(answering), found))
+        Until the new servers `have_caught_up`, they count as running: the change will wait for them.
+        """
 
+        def running(answering: set[str]) -> set[str]:
+            moved = self._moved()
+            staying = answering - {member.id for member in moved}
+            found = {member.id for member in moved if self._found.get(member)}
+            return staying | found | (set() if have_caught_up else self._added())
 
-def _moved(state: State, joint: Configuration) -> list[Member]:
-    """Return the other servers that get a new address. Their answers at the present one say nothing about that."""
-    present = state.configuration.addresses
-    others = [member for member in joint.new_members or () if member.id != state.id]
-    return [member for member in others if member.address not in ("", present.get(member.id, member.address))]
+        def is_enough(answering: set[str]) -> bool:
+            return self._lacking(running(answering)) is None
+
+        answering = roll_call(self._monitor, is_enough, self._deadline)
+        lacking = self._lacking(running(answering))
+        return None if lacking is None else self._why_no_majority(lacking, running(answering))
+
+    def _lacking(self, running: set[str]) -> Optional[Configuration]:
+        """Return C_new or C_old, if the change would leave it without a majority of `running` servers."""
+        old, moved = Configuration(self._state.configuration.members), self._moved()
+        only_adds = not moved and set(old.servers) <= set(self._new.servers)
+        if only_adds and self._added() <= running:
+            return None  # any majority of C_old and all new servers are a majority of C_new
+        if not self._new.is_majority(running):
+            return self._new
+        if moved and not old.is_majority(running):  # C_old,new has the new addresses for C_old, too
+            return old
+        return None
+
+    def _added(self) -> set[str]:
+        return set(self._new.servers) - set(self._state.configuration.servers)
+
+    def _moved(self) -> list[Member]:
+        """Return the other servers that get a new address. Their answers at the present one say nothing about that."""
+        if self._probe is None:
+            return []
+        present = self._state.configuration.addresses
+        others = [member for member in self._new.members if member.id != self._state.id]
+        return [member for member in others if member.address not in ("", present.get(member.id, member.address))]
+
+    def _why_no_majority(self, lacking: Configuration, running: set[str]) -> str:
+        new_address = dict(self._moved())
+        down = [server for server in lacking.servers if server not in running]
+        silent = [f"{server} at {new_address[server]}" if server in new_address else server for server in down]
+        advice = "check the addresses" if new_address.keys() & down else f"first start or remove {', '.join(down)}"
+        return (
+            f"the cluster has not changed: with no answer from {', '.join(silent)}, no majority of "
+            f"{', '.join(lacking.servers)} would be running; {advice}"
+        )
 
 
 def _heartbeat_for(state: State, peer: str) -> AppendEntries:
@@ -91,15 +124,3 @@ def _heartbeat_for(state: State, peer: str) -> AppendEntries:
     if term is None:  # our snapshot has replaced that entry
         index = term = 0
     return AppendEntries(state.current_term, state.id, index, term, (), state.commit_index)
-
-
-def _why_no_majority(joint: Configuration, running: set[str], found: dict[str, bool]) -> str:
-    new = Configuration(joint.new_members or ())
-    lacking = Configuration(joint.members) if new.is_majority(running) else new
-    down = [server for server in lacking.servers if server not in running]
-    silent = [f"{server} at {joint.addresses[server]}" if server in found else server for server in down]
-    advice = "check the addresses" if found.keys() & down else f"first start or remove {', '.join(down)}"
-    return (
-        f"the cluster has not changed: with no answer from {', '.join(silent)}, no majority of "
-        f"{', '.join(lacking.servers)} would be running; {advice}"
-    )

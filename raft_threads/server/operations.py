@@ -18,7 +18,7 @@ from raft_threads.server import _callers
 from raft_threads.server._failures import outcome_of_stop
 from raft_threads.server._futile_waits import is_left_out
 from raft_threads.server._members import give_up_change
-from raft_threads.server._roll_call import Probe, check_majority, roll_call
+from raft_threads.server._roll_call import MajorityCheck, Probe, roll_call
 from raft_threads.server.events.events import TransferBegan, TransferGivenUp
 from raft_threads.server.member_changes import CHANGE_UNDER_WAY
 from raft_threads.server.monitor import Monitor
@@ -45,32 +45,21 @@ def change_members(
 ) -> Configuration:
     """Change the cluster's members (§6)."""
     deadline = monitor.now() + timeout
+    needs_check = monitor.options.check_new_majority and bool(new_members)  # `begin_change` refuses an empty cluster
+    check = MajorityCheck(monitor, new_members, deadline, _probe) if needs_check else None
     with monitor.lock:
-        _wait_for_other_check(monitor, deadline)
         _wait_for_first_commit(monitor, deadline)
         change = WakeUp(monitor.runtime, monitor.lock)
     try:
-        _begin_change(monitor, change, new_members, based_on)
+        _begin_change(monitor, change, new_members, based_on, check)
         _wait_for_learners(monitor, change, deadline, client_has_left)
-        if monitor.options.check_new_majority:
-            check_majority(monitor, change, deadline, _probe)
+        if check is not None:
+            _check_again(monitor, change, check)
         if change.wait(deadline - monitor.now()) is None:
             raise OutcomeUnknown("the change has begun, but is not complete yet; see `members list`")
     finally:
         _stop_waiting_for(monitor, change)
     return Configuration(tuple(new_members))
-
-
-def _wait_for_other_check(monitor: Monitor, deadline: float) -> None:
-    """Wait while `check_majority` checks another change. Call this with the lock held.
-
-    That change may be a slip, which must not block the corrected command.
-    """
-
-    def is_being_checked() -> bool:
-        return monitor.waiting.change_needs_check and not _lagging(monitor.state)
-
-    _callers.wait_until(monitor, lambda: not is_being_checked(), deadline)
 
 
 def _wait_for_first_commit(monitor: Monitor, deadline: float) -> None:
@@ -89,9 +78,22 @@ def _wait_for_first_commit(monitor: Monitor, deadline: float) -> None:
         raise NotExecuted("the cluster has not changed: no majority has stored the new leader's first entry yet")
 
 
-def _begin_change(monitor: Monitor, change: WakeUp, new_members: Members, based_on: Optional[Configuration]) -> None:
+def _begin_change(
+    monitor: Monitor,
+    change: WakeUp,
+    new_members: Members,
+    based_on: Optional[Configuration],
+    check: Optional[MajorityCheck],
+) -> None:
+    """Begin the change, unless the `check` objects. That comes first, so that a slip gets in no other change's way."""
+    if check is not None:
+        check.probe_new_addresses()
     with monitor.lock:
         _callers.refuse_unless_leader(monitor)
+        objection = None if check is None else check.objection(have_caught_up=False)
+        _callers.refuse_unless_leader(monitor)  # the roll call has released the lock
+        if objection is not None:
+            raise NotExecuted(objection)
         if based_on not in (None, monitor.state.configuration):
             raise NotExecuted(CHANGE_UNDER_WAY)  # this change would undo the other one
         _give_up_if_never_answered(monitor, "another change has arrived")
@@ -100,7 +102,27 @@ def _begin_change(monitor: Monitor, change: WakeUp, new_members: Members, based_
         except ChangeRefused as refusal:
             raise NotExecuted(str(refusal)) from refusal
         monitor.waiting.change = change
-        monitor.waiting.change_needs_check = monitor.options.check_new_majority
+        monitor.waiting.change_needs_check = check is not None and bool(_lagging(monitor.state))
+        monitor.react()
+
+
+def _check_again(monitor: Monitor, change: WakeUp, check: MajorityCheck) -> None:
+    """Let the leader append C_old,new, or give up the change. While new servers caught up, others may have failed."""
+
+    def is_unchecked() -> bool:
+        return monitor.waiting.change is change and monitor.waiting.change_needs_check
+
+    with monitor.lock:
+        if not is_unchecked():
+            return
+    check.probe_new_addresses()
+    with monitor.lock:
+        objection = check.objection(have_caught_up=True) if is_unchecked() else None
+        if not is_unchecked():  # the change has ended with our leadership
+            return
+        if objection is not None:
+            give_up_change(monitor, objection)
+        monitor.waiting.change_needs_check = False
         monitor.react()
 
 
@@ -192,6 +214,7 @@ def _best_follower_that_answers(monitor: Monitor, deadline: float) -> Optional[s
         return max(followers, key=lambda server: state.match_index[server], default=None)
 
     answering = roll_call(monitor, lambda answering: best_except(monitor.unreachable) in {None, *answering}, deadline)
+    _callers.refuse_unless_leader(monitor)
     return best_except(set(state.configuration.servers) - answering)
 
 

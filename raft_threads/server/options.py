@@ -23,7 +23,7 @@ class Options:
 
     The next two limit the size of one AppendEntries (§5.3) and of one InstallSnapshot (§7). `snapshot_entries`: also
     compact the log at this many entries; None: see `entry_limit`. `check_new_majority`: as leader, reject a membership
-    change unless majorities of the old and the new members answer, at their new addresses (§6).
+    change if it would leave too few running servers for a majority, at their new addresses (§6).
 
     To change one option of a RaftServer and keep its other defaults, use `dataclasses.replace(SERVER_OPTIONS, ...)`.
     """

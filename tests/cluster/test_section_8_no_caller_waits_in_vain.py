@@ -157,7 +157,7 @@ def test_a_server_that_fails_while_a_new_one_catches_up_no_longer_counts_for_the
     cluster.put("x", "2")
 
 
-def test_a_change_that_will_be_rejected_does_not_block_the_corrected_one(simulated):
+def test_a_change_that_will_be_rejected_does_not_hold_up_the_corrected_one(simulated):
     cluster = simulated(3, options=SERVER_OPTIONS)
     n1 = cluster.node(cluster.elect("n1"))
     cluster.put("x", "1")
@@ -165,20 +165,71 @@ def test_a_change_that_will_be_rejected_does_not_block_the_corrected_one(simulat
     slip = outcome_of(cluster, lambda: n1.change_members(members("n1", "n2"), 10))
     cluster.run_for(0.5)
     assert slip == [], "n1 is still waiting for n2's answer"
-    assert n1.change_members(members("n1", "n3"), 10).servers == ("n1", "n3")
+    assert n1.change_members(members("n1", "n3"), 0.5).servers == ("n1", "n3")
+    cluster.run_for(2)
     assert [type(each) for each in slip] == [NotExecuted]
+    assert cluster.members() == ("n1", "n3")
 
 
-def test_of_two_good_changes_at_the_same_time_the_first_one_wins(simulated):
+def test_a_rejected_change_does_not_end_one_that_waits_for_its_new_server(simulated):
     cluster = simulated(3, options=SERVER_OPTIONS)
     n1 = cluster.node(cluster.elect("n1"))
     cluster.put("x", "1")
-    first = outcome_of(cluster, lambda: n1.change_members(members("n1", "n2"), 10))
-    cluster.run_until(lambda: n1.state.catch_up is not None, "n1 checks the first change")
-    with pytest.raises(NotExecuted, match="another membership change is in progress"):
-        n1.change_members(members("n1", "n3"), 10)
+    cluster.crash("n2")
+    change = cluster.begin(lambda: n1.change_members(members("n1", "n2", "n3", "n4"), 60))
+    cluster.run_for(0.5)
+    with pytest.raises(NotExecuted, match="no answer from n2"):
+        n1.change_members(members("n1", "n2"), 10)
+    cluster.join("n4")
+    assert change.result().servers == ("n1", "n2", "n3", "n4")
+
+
+def test_a_change_that_lacks_a_majority_is_rejected_without_waiting_for_its_new_server(simulated):
+    cluster = simulated(3, options=SERVER_OPTIONS)
+    n1 = cluster.node(cluster.elect("n1"))
+    cluster.crash("n2")
+    with pytest.raises(NotExecuted, match="no answer from n2, no majority of n2, n4"):
+        n1.change_members(members("n2", "n4"), 60)
+
+
+def test_an_addition_waits_for_present_members_that_are_silent_for_a_while(simulated):
+    """They can't commit without it, either, so it costs no majority."""
+    cluster = simulated(4, bootstrap=["n1", "n2", "n3"], options=SERVER_OPTIONS)
+    n1 = cluster.node(cluster.elect("n1"))
+    cluster.put("x", "1")
+    cluster.partition(["n1", "n4"], ["n2", "n3"])
+    change = cluster.begin(lambda: n1.change_members(members("n1", "n2", "n3", "n4"), 60))
+    cluster.run_for(3)
+    cluster.heal()
+    assert change.result().servers == ("n1", "n2", "n3", "n4")
+
+
+def test_an_addition_is_rejected_if_so_many_new_servers_fail_again_that_it_would_cost_the_majority(simulated):
+    cluster = simulated(3, bootstrap=["n1"], options=SERVER_OPTIONS)
+    n1 = cluster.node(cluster.elect("n1"))
+    change = cluster.begin(lambda: n1.change_members(members("n1", "n2", "n3", "n4"), 60))
     cluster.run_for(1)
-    assert [each.servers for each in first] == [("n1", "n2")]
+    cluster.crash("n2")
+    cluster.crash("n3")
+    cluster.join("n4")
+    with pytest.raises(NotExecuted, match="no answer from n2, n3"):
+        change.result()
+    cluster.put("x", "1")
+
+
+def test_a_transfer_that_fails_does_not_end_a_change(simulated):
+    cluster = simulated(3, options=SERVER_OPTIONS, timing=Timing(1.0, 2.0))
+    n1 = cluster.node(cluster.elect("n1"))
+    cluster.put("x", "1")
+    cluster.crash("n3")
+    change = cluster.begin(lambda: n1.change_members(members("n1", "n2", "n3", "n4"), 60))
+    cluster.run_for(0.2)
+    transfer = outcome_of(cluster, lambda: n1.transfer_leadership("n3", 10))
+    cluster.run_for(0.1)
+    cluster.join("n4")
+    assert change.result().servers == ("n1", "n2", "n3", "n4")
+    cluster.run_for(2)
+    assert [type(each) for each in transfer] == [NotExecuted]
 
 
 # Transfers
