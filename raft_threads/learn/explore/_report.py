@@ -89,7 +89,7 @@ def _print(heading: str, search: Search) -> None:
         lines[-1] += f": only the runs of up to {search.depth} steps"
     print(*wrapped(heading, ""), "", sep="\n")
     for states, line in zip(search.states.values(), lines):
-        print(*wrapped(line, f"{states:10,}  "), sep="\n")
+        print(*wrapped(line, f"{states:10,} states  "), sep="\n")
     if _shortcuts_in(*search.states):
         _paragraph(_shortcuts_in(*search.states))
 

@@ -18,6 +18,7 @@ from raft_threads import election
 from raft_threads.learn.explore import _choices, _report
 from raft_threads.learn.rules import RULES
 from raft_threads.learn.simulation._watchdog import Calls
+from raft_threads.server.system.garbage import freezer
 
 WITHOUT = "run_demo.py explore --without "
 VOTE_IS_FORGOTTEN = """\
@@ -98,6 +99,8 @@ def test_the_all_clear_names_the_sizes_and_what_was_never_run(say, monkeypatch):
 
 
 def test_a_script_that_calls_explore_keeps_its_garbage_collector(say):
+    if freezer in gc.callbacks:  # an earlier test has run `serve` or `check-trace` in this process
+        gc.callbacks.remove(freezer)
     before = gc.isenabled(), gc.get_freeze_count()
     say("run_demo.py explore --terms 1")
     assert gc.isenabled() == before[0] and gc.get_freeze_count() <= before[1]
@@ -143,7 +146,7 @@ def test_a_file_that_an_earlier_release_has_written_still_runs():
 
 def test_without_a_violation_it_names_its_bounds_and_promises_no_more(say):
     said = say("run_demo.py explore --terms 1 --commands 1 --restarts")
-    assert said.code == 0 and re.search(r"\d+  3 servers, 1 term, 1 command, restarts\n", said.out)
+    assert said.code == 0 and re.search(r"\d+ states  3 servers, 1 term, 1 command, restarts\n", said.out)
     assert all(
         words in in_one_line(said.out) for words in ("no proof", "safety only", "never run §6 to §8", "simulate")
     )
@@ -199,7 +202,7 @@ def test_ctrl_c_tells_what_was_covered(say, monkeypatch):
     monkeypatch.setattr(_report, "_show_progress", interrupt)
     said = say("run_demo.py explore")
     assert said.code == 130 and re.search(
-        r" \d+ 3 servers, 2 terms, restarts.*: only the runs of up to \d steps", in_one_line(said.out)
+        r" \d+ states 3 servers, 2 terms, restarts.*: only the runs of up to \d steps", in_one_line(said.out)
     )
 
 
