@@ -61,6 +61,8 @@ WAYS_TO_LOG = {
     "by time": f"from logging import handlers; {ADD}(handlers.TimedRotatingFileHandler('mine.log', 's'))",
     "dictConfig": f"import logging.config; logging.config.dictConfig({SETTINGS})",
     "fileConfig": "from logging.config import fileConfig; fileConfig('logging.ini')",
+    "a folder that only the real machine has": "logging.basicConfig(filename='/var/log/raft/mine.log')",
+    "a submodule that another import loads": f"{ADD}(logging.handlers.RotatingFileHandler('mine.log'))",
     "a stream": f"{ADD}(logging.StreamHandler(open('mine.log', 'w')))",
     "a queue": f"import atexit, logging.handlers as h, queue; q = queue.Queue(); {ADD}(h.QueueHandler(q)); "
     "listener = h.QueueListener(q, logging.FileHandler('mine.log')); listener.start(); atexit.register(listener.stop)",
@@ -75,6 +77,11 @@ def test_a_server_may_log_to_a_file_and_the_real_files_and_loggers_stay_as_they_
     code, out, errors = simulate(STARTS, f"import logging; {WAYS_TO_LOG[way]}; logging.error('starts'); {STARTS}")
     assert (code, errors, logging.root.handlers) == (0, "", handlers), out
     assert [(each.name, each.read_text()) for each in tmp_path.glob("mine.*")] == [("mine.log", "precious")]
+
+
+def test_a_slip_in_a_log_line_is_printed_and_the_server_goes_on(simulate):
+    code, out, errors = simulate(STARTS, f"import logging; logging.error('term', 1); {STARTS}")
+    assert code == 0 and "--- Logging error ---" in errors, out
 
 
 def test_each_server_logs_to_the_terminal_once_and_only_for_a_single_seed(simulate, say):

@@ -125,12 +125,20 @@ class _Importer:
             package = (name if is_package else name.rpartition(".")[0]).partition(".")[2]
             module = new_module(known_as, {**names, "__package__": package})
             self._modules[known_as] = sys.modules[known_as] = module  # dataclasses look for it there
+            if name == "beside.logging":
+                vars(module).update(__path__=[os.path.dirname(path)], open=_open_log, __getattr__=self._part_of_logging)
             if package == "logging":
                 exec(SourceFileLoader(name, path).get_code(name) or "", vars(module))
             elif not os.path.isdir(path):
                 exec(self._program._code_of(path), vars(module))
             sys.modules[known_as] = _OfTheRunningServer(known_as)
         return self._modules[known_as]  # type: ignore[no-any-return]
+
+    def _part_of_logging(self, name: str) -> ModuleType:
+        """Return `logging.handlers`. In a real process, the import of another module may have loaded it."""
+        if name != "handlers":
+            raise AttributeError(f"module 'logging' has no attribute {name!r}")
+        return self._load_beside("logging.handlers")
 
     def import_(self, name: str, names: Any = None, more: Any = None, fromlist: Any = (), level: int = 0) -> Any:
         """Return what an `import` statement in the server's own files gets."""
@@ -220,6 +228,12 @@ def print_to_files_only(*values: Any, file: Any = None, **more: Any) -> None:
 def open_file(file: Any, *how: Any, **more: Any) -> Any:
     """Open a file on the server's disk."""
     return files.disk().open(file, *how, **more)
+
+
+def _open_log(path: str, *how: Any, **more: Any) -> Any:
+    """Open a log file. Its folder may exist only on the machines where the server really runs."""
+    os.makedirs(os.path.dirname(files.disk().inside(path)), exist_ok=True)
+    return open_file(path, *how, **more)
 
 
 def new_module(name: str, ours: dict[str, Any], real: Any = None) -> ModuleType:
