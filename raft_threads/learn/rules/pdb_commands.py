@@ -68,7 +68,12 @@ _keys_to_tell = [
 
 def moves(line: str) -> bool:
     """Return whether the program runs on after this command."""
-    return line.partition(" ")[0] in MOVES
+    return line.partition(" ")[0] in MOVES and not _is_python(line)
+
+
+def _is_python(line: str) -> bool:
+    """Return whether `line` uses a variable with the name of one of our commands, as in `turn = 3`."""
+    return re.match(r"(turn|test)\b\s*\S", line) is not None
 
 
 def changes_something(line: str) -> bool:
@@ -250,7 +255,7 @@ class Words(pdb.Pdb):
         for number in self._of_when:
             self.clear_bpbynumber(number)
         self._of_when = ()
-        runs_on = super().onecmd(self._with_place_of_function(line))
+        runs_on = super().onecmd(f"!{line}" if _is_python(line) else self._with_place_of_function(line))
         if changes_something(line) and (runs_on or not moves(line)):  # a mistyped `when` moves nothing
             typed.append(line)
         return runs_on

@@ -1,4 +1,4 @@
-"""Where `s` stops in pdb: in the test, in a thread's own work, and in the rules that this work calls."""
+"""Where `s` stops in pdb: in the test, in a thread's own work, and in the rules that these call."""
 
 from __future__ import annotations
 
@@ -86,7 +86,7 @@ def _is_work(frame: Optional[FrameType]) -> bool:
     caller = frame.f_back
     if caller is not None and _module_of(caller) == "server.checked_machine":  # it only watches the state machine
         caller = caller.f_back
-    return _is_work(caller)
+    return _is_work(caller) or (module in RULES and caller is not None and is_script(caller))
 
 
 def _has_something_to_save(frame: FrameType) -> bool:

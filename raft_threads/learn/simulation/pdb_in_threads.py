@@ -77,7 +77,7 @@ def _step_on_to_the_script() -> None:
     """If the user is stepping while the simulation ends, stop in the test, and not in the simulation's last lines."""
     debugger = debugger_behind(sys.gettrace())
     script = debugger.step.innermost_script() if getattr(debugger, "step", None) else None
-    if script is not None:
+    if script is not None and not debugger.quitting:  # `set_next` would undo a `q`
         script.f_trace = debugger.trace_dispatch
         debugger.set_next(script)
 
@@ -203,6 +203,9 @@ def announcing(scheduler: Scheduler) -> Callable[[Any], Any]:
             OpenPrompts.count += 1
             try:
                 original(debugger, frame, error, *more)
+            except SystemExit:  # since Python 3.14, `q` may only raise this, and the other threads would go on stepping
+                debugger.set_quit()
+                raise
             finally:
                 OpenPrompts.count -= 1
 

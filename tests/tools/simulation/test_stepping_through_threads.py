@@ -103,6 +103,29 @@ print("the end")
         assert [walk.type("test")[1] for _ in range(3)] == ["mine"] * 3, "also when the cluster stops"
 
 
+def test_s_enters_a_rule_that_the_script_calls_and_q_quits_at_once(tmp_path):
+    program = """
+from raft_threads import election
+from raft_threads.learn.simulation.cluster import SimulatedCluster
+with SimulatedCluster() as cluster:
+    state = cluster.state(cluster.elect("n1"))
+    breakpoint()
+    election.is_at_least_as_up_to_date(state.log, 0, 0)
+    cluster.put("x", "1")
+"""
+    (tmp_path / "mine.py").write_text(program)
+    with Terminal([sys.executable, str(tmp_path / "mine.py")]) as terminal:
+        walk = Walk(terminal)
+        terminal.ask("turn = 40 + 2")
+        assert "42" in terminal.ask("p turn"), "a variable may have the name of a command"
+        walk.until("s", "append_command")
+        assert walk.passes("main is_at_least_as_up_to_date")
+        terminal.type("q")
+        if sys.version_info >= (3, 14):  # it asks whether to quit
+            terminal.type("y")
+        assert terminal.end() != 0 and "_LeftTheDebugger" not in terminal.text
+
+
 @pytest.mark.parametrize("test", [ELECTION, f"{BY_HAND}::test_an_election"], ids=["simulated", "turn by turn"])
 def test_a_breakpoint_in_code_that_s_passes_over_works_and_so_does_s_from_it(test):
     with Terminal([*TRACE, test]) as terminal:
