@@ -8,11 +8,12 @@ from __future__ import annotations
 
 from typing import Callable, Optional
 
-from raft_threads import reads
+from raft_threads import membership, reads
 from raft_threads.configuration import Configuration, Member, Members
 from raft_threads.messages import AppendEntries
 from raft_threads.server import _callers
 from raft_threads.server.monitor import Monitor
+from raft_threads.server.peer_thread import bare_heartbeat
 from raft_threads.state import Role, State
 
 # For how many seconds a server may be silent before it counts as down.
@@ -96,7 +97,7 @@ class MajorityCheck:
         return None
 
     def _added(self) -> set[str]:
-        return set(self._new.servers) - set(self._state.configuration.servers)
+        return {member.id for member in membership.new_servers(self._state.configuration, self._new.members)}
 
     def _moved(self) -> list[Member]:
         """Return the other servers that get a new address. Their answers at the present one say nothing about that."""
@@ -122,5 +123,5 @@ def _heartbeat_for(state: State, peer: str) -> AppendEntries:
     index = state.match_index[peer]
     term = state.log.term_at(index)
     if term is None:  # our snapshot has replaced that entry
-        index = term = 0
+        return bare_heartbeat(state)
     return AppendEntries(state.current_term, state.id, index, term, (), state.commit_index)

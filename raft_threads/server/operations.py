@@ -90,10 +90,11 @@ def _begin_change(
         check.probe_new_addresses()
     with monitor.lock:
         _callers.refuse_unless_leader(monitor)
-        objection = None if check is None else check.objection(have_caught_up=False)
-        _callers.refuse_unless_leader(monitor)  # the roll call has released the lock
-        if objection is not None:
-            raise NotExecuted(objection)
+        if check is not None:
+            objection = check.objection(have_caught_up=False)
+            _callers.refuse_unless_leader(monitor)  # the roll call has released the lock
+            if objection is not None:
+                raise NotExecuted(objection)
         if based_on not in (None, monitor.state.configuration):
             raise NotExecuted(CHANGE_UNDER_WAY)  # this change would undo the other one
         _give_up_if_never_answered(monitor, "another change has arrived")
@@ -120,10 +121,11 @@ def _check_again(monitor: Monitor, change: WakeUp, check: MajorityCheck) -> None
         objection = check.objection(have_caught_up=True) if is_unchecked() else None
         if not is_unchecked():  # the change has ended with our leadership
             return
-        if objection is not None:
+        if objection is None:
+            monitor.waiting.change_needs_check = False
+            monitor.react()
+        else:
             give_up_change(monitor, objection)
-        monitor.waiting.change_needs_check = False
-        monitor.react()
 
 
 def _wait_for_learners(

@@ -21,7 +21,6 @@ class WakeUp:
         self._result: Optional[bytes] = None
         self._failure: Optional[Exception] = None
         self._runtime = runtime
-        self._clock = runtime.time
         self._lock = _lock or runtime.threading.RLock()
         self._own_lock = nullcontext() if _lock else self._lock  # for a WakeUp without a node
         # A condition is large, so it is made only when the caller waits. With one for each of 100,000 commands, the
@@ -31,18 +30,20 @@ class WakeUp:
     def wait(self, timeout: float) -> Optional[bytes]:
         """Return the result, or None after `timeout` seconds. Raises the exception given to `fail`."""
         if not self._is_over():
-            self._sleep_until_over(self._clock.monotonic() + min(timeout, LONGEST_TIMEOUT))
+            self._sleep_until_over(min(timeout, LONGEST_TIMEOUT))
         if self._failure is not None:
             raise self._failure
         return self._result
 
-    def _sleep_until_over(self, deadline: float) -> None:
+    def _sleep_until_over(self, timeout: float) -> None:
+        now = self._runtime.time.monotonic
+        deadline = now() + timeout
         with self._lock:
             if self._outcome_known is None:
                 # Predicate: "`_is_over`". Notified by `succeed` and `fail`.
                 self._outcome_known = self._runtime.threading.Condition(self._lock)
-            while not self._is_over() and self._clock.monotonic() < deadline:
-                self._outcome_known.wait(deadline - self._clock.monotonic())
+            while not self._is_over() and now() < deadline:
+                self._outcome_known.wait(deadline - now())
 
     def _is_over(self) -> bool:
         """Return whether the outcome is known. It never changes after that, so a yes needs no lock."""
