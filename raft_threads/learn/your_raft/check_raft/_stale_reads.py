@@ -21,18 +21,23 @@ def who_answered(read: Operation, record: Record) -> tuple[list[str], Optional[l
     if not any(line.fields["role"] == LEADER for line in record.shown):
         return [f"{sentence}. The messages don't show its role."], None
     role, rules = _role_of_sender(answer, asked, record)
-    # A message between servers that is no RPC may be the read, passed on, or the answer to that.
-    meanwhile = [step for step in before if asked.place < step.place < answer.place and step.message.rpc is None]
-    unknown = [step for step in meanwhile if {step.message.sender, step.message.receiver} <= set(record.names)]
-    if "S8.2" not in rules or not any(step.what == SENT and step.message.sender == server for step in unknown):
+    between_servers = _unknown_messages(before, asked, answer, record)
+    may_have_asked = any(step.what == SENT and step.message.sender == server for step in between_servers)
+    if "S8.2" not in rules or not may_have_asked:
         return [f"{sentence} as {role}."], rules
-    replies = [step.message for step in unknown if step.what == ARRIVED and step.message.receiver == server]
+    replies = [step.message for step in between_servers if step.what == ARRIVED and step.message.receiver == server]
     if not replies:
         return [f"{sentence} as {role}, but may have passed it on first."], []
-    reply = next(step for step in before if step.message is replies[-1])
+    reply = next(step for step in before if step.message is replies[-1])  # the step in which it was sent
     their_role, rules = _role_of_sender(reply, asked, record)
     source = f"It may have that answer from {reply.message.sender} ({reply.place}), which was {their_role}."
     return [f"{sentence} as {role}.", source], rules
+
+
+def _unknown_messages(traffic: list[Step], asked: Step, answer: Step, record: Record) -> list[Step]:
+    """Return the messages between servers during a read that are no RPC: maybe the read, passed on, or its answer."""
+    meanwhile = [step for step in traffic if asked.place < step.place < answer.place and step.message.rpc is None]
+    return [step for step in meanwhile if {step.message.sender, step.message.receiver} <= set(record.names)]
 
 
 def _role_of_sender(sent: Step, asked: Step, record: Record) -> tuple[str, list[str]]:
@@ -46,6 +51,11 @@ def _role_of_sender(sent: Step, asked: Step, record: Record) -> tuple[str, list[
         return "a follower", ["S8.2"]
     if role == CANDIDATE:  # it may have won just now
         return f"a candidate in term {term}", ["S8.2", "S8.6"]
+    return _kind_of_leader(server, term, before, asked, record)
+
+
+def _kind_of_leader(server: str, term: int, before: list[Step], asked: Step, record: Record) -> tuple[str, list[str]]:
+    """Return whether a leader was deposed when the read began, or too new to answer it; and the rules for that."""
     leaders = [line.fields for line in record.shown if line.fields["role"] == LEADER and line.place < asked.place]
     if newer := [leader for leader in leaders if leader["term"] > term]:
         return f"the leader of term {term}, when {newer[-1]['server']} already led term {newer[-1]['term']}", ["S8.8"]

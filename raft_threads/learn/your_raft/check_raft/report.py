@@ -11,7 +11,7 @@ from typing import Any, Optional
 
 from raft_threads.cli.hints import page
 from raft_threads.learn.checks.command import summary
-from raft_threads.learn.checks.histories import CAS, READ, WRITE, is_failed_cas
+from raft_threads.learn.checks.histories import CAS, READ, WRITE, Operation, is_failed_cas
 from raft_threads.learn.checks.linearizability import Window, check, describe
 from raft_threads.learn.checks.properties import LINEARIZABILITY, LIVENESS
 from raft_threads.learn.your_raft.check_raft._stale_reads import who_answered
@@ -113,9 +113,7 @@ def wrong_answers(window: Window, cluster: Cluster) -> Mistake:
     reader, of_its_role = who_answered(last, cluster.record) if last.f == READ else ([], [])
     evidence = [*describe(window, "history.jsonl, line"), *reader]
     repeats, of_repeats = _repeats_of_write(cluster, window.key, found)
-    began, ended = window.operations[0].invoked_at or 0.0, last.returned_at or 0.0
-    kills = [step for step in cluster.record.traffic if step.what == KILLED and began <= step.when < ended]
-    after_a_kill = ["F2.State.3"] if kills else []
+    after_a_kill = ["F2.State.3"] if _has_kill_between(window.operations[0], last, cluster) else []
     failed = next(filter(is_failed_cas, window.operations), None)
     if failed is not None:
         sentence = f"a cas from {failed.argument[0]} fails, although the key has that value both before and afterwards."
@@ -142,6 +140,11 @@ def wrong_answers(window: Window, cluster: Cluster) -> Mistake:
     if of_its_role is None:
         rules += ["S8.2", "S8.6", "S8.8"]
     return Mistake(LINEARIZABILITY, sentence, evidence, rules)
+
+
+def _has_kill_between(first: Operation, last: Operation, cluster: Cluster) -> bool:
+    began, ended = first.invoked_at or 0.0, last.returned_at or 0.0
+    return any(step.what == KILLED and began <= step.when < ended for step in cluster.record.traffic)
 
 
 def _repeats_of_write(cluster: Cluster, key: Any, value: Any) -> tuple[list[str], list[str]]:
