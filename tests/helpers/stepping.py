@@ -14,7 +14,7 @@ from typing import Any, Optional
 
 from raft_threads.learn.clusters.local_cluster import LocalCluster
 from raft_threads.learn.rules.pdb_commands import Words, running_test
-from raft_threads.learn.simulation._worth_a_stop import Step
+from raft_threads.learn.simulation._worth_a_stop import Step, is_stepping
 
 # `s` steps over the functions of these modules, and over all that they call.
 SCENE = ("drawing", "simulated", "_pytest.", "pluggy.")
@@ -97,7 +97,7 @@ class Stepper(Words):
         self._began_in_the_scene = began_in_the_scene
 
     def postcmd(self, stop: bool, line: str) -> bool:
-        if stop and not (self.stopframe is None and self.stoplineno == 0):  # `n`, `r` or `c`
+        if stop and not is_stepping(self):
             self.step = None
         return super().postcmd(stop, line)
 
@@ -111,8 +111,7 @@ class Stepper(Words):
     def dispatch_return(self, frame: FrameType, arg: Any) -> Any:
         """After `n` at the end of a thread's turn, go on as after `s`, and not into the `react` that follows."""
         trace = super().dispatch_return(frame, arg)
-        is_stepping = self.stopframe is None and self.stoplineno == 0
-        if is_stepping and self.step is None and frame.f_code.co_name == "work" and is_by_hand():
+        if is_stepping(self) and self.step is None and frame.f_code.co_name == "work" and is_by_hand():
             self.step = Step(None)
         return trace
 

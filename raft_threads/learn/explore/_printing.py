@@ -178,6 +178,7 @@ def _changes(old: Server, new: Server, is_receiver: bool) -> list[str]:
     has_led = new.leads or bool(appended)  # a leader that is removed may step down within the step (§6)
     committed = after.committed[len(before.committed) :]
     ahead_of_commitment = [entry for entry in after.applied[len(before.applied) :] if entry not in after.committed]
+    # One step may commit a configuration and then append the next, so "appends" has a place on each side of "commits".
     happens = {
         "becomes leader": has_led and not (old.leads and before.term == after.term),
         "steps down": (old.leads or has_led) and not new.leads,

@@ -262,10 +262,10 @@ class Words(pdb.Pdb):
 
     def _with_place_of_function(self, line: str) -> str:
         """Return `b replication.append_command` with a file and a line. pdb would need the module to be imported."""
-        typed = re.fullmatch(r"(b|break|tbreak)\s+(?:raft_threads\.)?((\w+)(?:\.\w+)+)\s*(,.*)?", line.strip())
-        if typed is None:
+        found = re.fullmatch(r"(b|break|tbreak)\s+(?:raft_threads\.)?((\w+)(?:\.\w+)+)\s*(,.*)?", line.strip())
+        if found is None:
             return line
-        command, name, module, condition = typed.groups("")
+        command, name, module, condition = found.groups("")
         if self.lookupmodule(module) or (self.curframe is not None and module in self.curframe.f_globals):
             return line  # pdb knows what that means, and it may be the user's own module
         for package in ("raft_threads", "raft_threads.server"):

@@ -9,7 +9,7 @@ import sysconfig
 from collections.abc import Collection
 from traceback import walk_stack
 from types import FrameType
-from typing import Callable, Optional
+from typing import Any, Callable, Optional
 
 # The functions in which a thread does what the paper says. Those that only ask whether there is work are not listed.
 OWN_WORK = {
@@ -65,6 +65,11 @@ class Step:
     def innermost_script(self) -> Optional[FrameType]:
         """Return the frame of the test or story that this thread is running, if there is one."""
         return next((frame for frame, _ in walk_stack(sys._getframe()) if is_script(frame, self._stories)), None)
+
+
+def is_stepping(debugger: Any) -> bool:
+    """Return whether pdb will stop at the very next line, as after `s`, and not after `n`, `r` or `c`."""
+    return debugger.stopframe is None and debugger.stoplineno == 0
 
 
 def is_servers_work(frame: FrameType) -> bool:

@@ -16,7 +16,7 @@ from traceback import walk_tb
 from types import FrameType
 from typing import Any, Callable, Optional
 
-from raft_threads.learn.simulation._worth_a_stop import Step, stories_in
+from raft_threads.learn.simulation._worth_a_stop import Step, is_stepping, stories_in
 from raft_threads.learn.simulation.debuggers import OpenPrompts, debugger_behind
 from raft_threads.learn.simulation.scheduler import SECOND, Scheduler
 
@@ -58,8 +58,9 @@ def pdb_knows_threads(scheduler: Scheduler) -> Iterator[None]:
     if debugger is not None:
         debugger.steps_in = threading.get_ident()
         debugger.steps_through_machinery = False
-        is_stepping = debugger.stopframe is None and debugger.stoplineno == 0  # over the line that starts the cluster
-        debugger.step = Step(getattr(debugger, "curframe", None), stories_in(sys._getframe())) if is_stepping else None
+        debugger.step = None
+        if is_stepping(debugger):  # over the line that starts the cluster
+            debugger.step = Step(getattr(debugger, "curframe", None), stories_in(sys._getframe()))
         trace_instead_of_monitoring(debugger)
     with ExitStack() as replacements:
         replacements.enter_context(replaced(bdb.Bdb, "_set_stopinfo", partial(_set_stopinfo, scheduler)))
