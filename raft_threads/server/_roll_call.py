@@ -62,8 +62,11 @@ class MajorityCheck:
             if self._probe is None or self._state.role is not Role.LEADER:
                 return
             heartbeats = {member: _heartbeat_for(self._state, member.id) for member in self._moved()}
+        # Leave half of the time to the roll call and the change. A probe may wait at two addresses.
+        for_all_probes = (self._deadline - monitor.now()) / 2
         for member, heartbeat in heartbeats.items():
-            self._found[member] = self._probe(member, heartbeat, min(PATIENCE / 2, self._deadline - monitor.now()))
+            timeout = min(PATIENCE, for_all_probes / len(heartbeats)) / 2
+            self._found[member] = self._probe(member, heartbeat, timeout)
 
     def objection(self, have_caught_up: bool) -> Optional[str]:
         """Return why the change must not be appended, if it must not. Call this with the lock held.

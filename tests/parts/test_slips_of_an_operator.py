@@ -14,13 +14,14 @@ from own_programs import Counter, counter_with, failure_of, serving
 from processes import wait_until
 from raw_sockets import PATIENCE, free_addresses
 
-from raft_threads import Client, NotExecuted, OutcomeUnknown, RaftServer
+from raft_threads import SERVER_OPTIONS, Client, NotExecuted, OutcomeUnknown, RaftServer
 from raft_threads.cli.programs import main
 from raft_threads.configuration import Member
 from raft_threads.server.network.addresses import format_cluster
 from raft_threads.server.network.client_messages import Change
 from raft_threads.server.network.connection import CannotConnect
 from raft_threads.server.network.keys import ClusterKey
+from raft_threads.server.operations import change_members
 
 pytestmark = pytest.mark.usefixtures("patient_clients")
 
@@ -89,6 +90,20 @@ def test_a_server_that_has_moved_counts_for_the_majority_at_its_new_address(tmp_
         with joining(tmp_path / "n2", "n2", cluster["n2"]):
             client.change_members(Change.SET, format_cluster(cluster).split(","))
             assert client.execute(b"count") == b"2"
+
+
+@pytest.mark.parametrize("moved", [["n2"], ["n2", "n3"]])
+def test_silent_new_addresses_leave_the_other_servers_time_to_answer(simulated, moved):
+    cluster = simulated(5, options=SERVER_OPTIONS)
+    n1 = cluster.node(cluster.elect("n1"))
+    cluster.put("x", "1")
+
+    def waits_at_both_addresses(member, heartbeat, timeout):
+        cluster.runtime.time.sleep(2 * max(timeout, 0))
+        return False
+
+    new = tuple(Member(each.id, f"{each.id}:2") if each.id in moved else each for each in n1.members().members)
+    assert change_members(n1.monitor, new, 1.0, _probe=waits_at_both_addresses).members == new
 
 
 def test_another_transport_may_find_its_peers_whatever_their_addresses_say(tmp_path):
