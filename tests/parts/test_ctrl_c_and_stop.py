@@ -169,7 +169,6 @@ def has_stopped(server):
 
 def test_stop_returns_in_the_thread_of_a_connection(tmp_path, monkeypatch):
     """There, a state machine's `check` runs, and the garbage collector may call a `__del__`."""
-    monkeypatch.setattr("raft_threads.server.raft_server._SHORT_PATIENCE", 0.01)
     with serving(tmp_path) as (server, _):
         monkeypatch.setattr(RpcServer, "make_known", lambda *arguments, **named: server.stop())
         with RawClient(server.cluster["n1"]) as client:
@@ -194,7 +193,8 @@ def test_two_state_machines_may_each_stop_the_others_server(tmp_path, monkeypatc
     assert all(map(has_stopped, servers))
 
 
-def test_a_state_machine_that_stops_a_slow_server_waits_for_it(tmp_path, monkeypatch):
+@pytest.mark.parametrize("thread", ["apply", "a connection"])
+def test_a_thread_of_one_server_that_stops_a_slow_other_one_waits_for_it(tmp_path, monkeypatch, thread):
     monkeypatch.setattr("raft_threads.server.raft_server._SHORT_PATIENCE", 0.0)
     began, may_end = threading.Event(), threading.Event()
     checks = []
@@ -207,10 +207,14 @@ def test_a_state_machine_that_stops_a_slow_server_waits_for_it(tmp_path, monkeyp
         other.query(b"total")
         first.node.submit(b"count")
         began.wait(PATIENCE)
-        proposal = second.node.submit(b"stop")
+        if thread == "apply":
+            stop = Background(lambda: second.node.propose(b"stop", PATIENCE))
+        else:  # as an observer of a follower would
+            monkeypatch.setattr(second.node, "propose_in_session", lambda *_: stopper.apply(b"stop"))
+            stop = Background(lambda: other.execute(b"stop"))
         wait_until(lambda: checks, "it does not stop")
         may_end.set()
-        assert second.node.result_of(proposal, PATIENCE) == b"True"
+        assert stop.result() == b"True"
     assert not any(checks)
 
 

@@ -8,6 +8,7 @@ import socket
 import threading
 from dataclasses import dataclass
 from typing import Optional
+from weakref import WeakSet
 
 from raft_threads.configuration import MAX_SERVERS
 from raft_threads.server.network._hello import WrongSender
@@ -70,6 +71,8 @@ class Connections:
         self._most_clients = limit - min(places_for_peers, limit // 2)
         self._guard = threading.Lock()  # guards all below
         self.open: dict[socket.socket, Open] = {}  # the oldest first
+        # The port's threads, which closing it waits for. A thread outlives its connection for a moment.
+        self.threads: WeakSet[threading.Thread] = WeakSet()
         # The servers that we have warned about. They try again many times a second.
         self._warned_about: set[str] = set()
         self._errors = RepeatedErrors()
@@ -84,6 +87,7 @@ class Connections:
                 self.open[oldest].is_unknown = False  # its thread will remove it
                 hang_up(oldest)
             self.open[connection] = Open(thread, CLOCK.monotonic() + hello_timeout)
+            self.threads.add(thread)
             return True
 
     def make_known(self, connection: socket.socket, is_client: bool) -> None:
