@@ -102,7 +102,7 @@ main = Parsed(add_serve)
 
 def load_and_serve(arguments: argparse.Namespace) -> int:
     """Run the server. Loading it takes most of the start, so `--help` and wrong arguments don't wait for that."""
-    from raft_threads.server.serve import serve
+    from raft_threads.server.process.serve import serve
 
     return serve(arguments)
 

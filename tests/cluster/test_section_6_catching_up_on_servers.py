@@ -7,10 +7,10 @@ from simulated import SimulatedRuns
 
 from raft_threads.configuration import Member
 from raft_threads.learn.simulation.cluster import SimulatedCluster
-from raft_threads.server.client_service import ClientService
-from raft_threads.server.member_changes import CHANGE_UNDER_WAY
 from raft_threads.server.network.client_messages import Change, ChangeMembers, NotExecuted, NotLeader, Outcome, Refusal
+from raft_threads.server.operations.member_lists import CHANGE_UNDER_WAY
 from raft_threads.server.options import Options
+from raft_threads.server.process.client_service import ClientService
 from raft_threads.state import Role
 
 

@@ -7,7 +7,7 @@ import textwrap
 from contextlib import contextmanager, nullcontext
 from typing import NamedTuple, Optional
 
-from raft_threads.learn.explore._bounds import DEFAULT_BOUNDS, Bounds
+from raft_threads.learn.explore.bounds import DEFAULT_BOUNDS, Bounds
 from raft_threads.learn.rules.rule import replaced, resolve
 
 COMPLETENESS, ONE_LEADER = "Leader Completeness is violated.", "Election Safety is violated."

@@ -21,7 +21,7 @@ from raft_threads.learn.bench.load import OurClient, run_load  # noqa: E402
 from raft_threads.learn.clusters.free_ports import choose_addresses  # noqa: E402
 from raft_threads.server import monitor, one_core  # noqa: E402
 from raft_threads.server.events import events  # noqa: E402
-from raft_threads.server.raft_server import KeyValueServer  # noqa: E402
+from raft_threads.server.process.raft_server import KeyValueServer  # noqa: E402
 from raft_threads.server.system.garbage import freeze_survivors  # noqa: E402
 
 ROUNDS, SECONDS = 5, 2.0

@@ -37,7 +37,7 @@ from edited_rules import SAFE, WRONG  # noqa: E402
 from raft_threads.__main__ import main_of_demo  # noqa: E402
 from raft_threads.learn.diagrams.log_drawing import LEGEND  # noqa: E402
 from raft_threads.learn.explore import _printing  # noqa: E402
-from raft_threads.learn.explore._search import Search  # noqa: E402
+from raft_threads.learn.explore.search import Search  # noqa: E402
 from raft_threads.learn.figures import FIGURES  # noqa: E402
 from raft_threads.learn.rules.story_player import Player  # noqa: E402
 

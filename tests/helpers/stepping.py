@@ -14,7 +14,7 @@ from typing import Any, Optional
 
 from raft_threads.learn.clusters.local_cluster import LocalCluster
 from raft_threads.learn.rules.pdb_commands import Words, running_test
-from raft_threads.learn.simulation._worth_a_stop import Step, is_stepping
+from raft_threads.learn.simulation.worth_a_stop import Step, is_stepping
 
 # `s` steps over the functions of these modules, and over all that they call.
 SCENE = ("drawing", "simulated", "_pytest.", "pluggy.")

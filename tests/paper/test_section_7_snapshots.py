@@ -20,7 +20,7 @@ from raft_threads.configuration import Configuration
 from raft_threads.log import COMMAND, NO_OP, Log, LogEntry
 from raft_threads.messages import AppendEntriesReply, RequestVote
 from raft_threads.server.handlers import refuse_the_impossible
-from raft_threads.server.safeguards import SafetyViolation
+from raft_threads.server.safeguards.impossible_messages import SafetyViolation
 from raft_threads.state import State
 
 C3, LATER = Configuration.of(THREE), joint(THREE, ("n4",))

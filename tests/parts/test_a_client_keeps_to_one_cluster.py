@@ -21,7 +21,7 @@ from raft_threads.server.network.addresses import Address, format_cluster
 from raft_threads.server.network.client_messages import Command, CommandResult, NotExecuted, OutcomeUnknown
 from raft_threads.server.network.connection import ONE_CLUSTER_ADVICE
 from raft_threads.server.network.wire import Message
-from raft_threads.server.raft_server import KeyValueServer
+from raft_threads.server.process.raft_server import KeyValueServer
 from raft_threads.server.storage.interface import ClusterIdentity
 from raft_threads.server.system.runtime import Runtime
 

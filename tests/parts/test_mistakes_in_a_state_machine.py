@@ -15,10 +15,10 @@ from raft_threads import Client, NotExecuted, OutcomeUnknown, RaftServer, StateM
 from raft_threads.configuration import Configuration
 from raft_threads.log import SnapshotMetadata
 from raft_threads.messages import InstallSnapshot
-from raft_threads.server.checked_machine import CheckedMachine
 from raft_threads.server.network import rpc_server
 from raft_threads.server.network.transport import RequestRefused
 from raft_threads.server.network.wire import MAX_LINE_BYTES
+from raft_threads.server.safeguards.checked_machine import CheckedMachine
 from raft_threads.server.storage.snapshot_format import snapshot_lines
 from raft_threads.state_machine import KeyValueStore, put_command
 from raft_threads.timing import Timing

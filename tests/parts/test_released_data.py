@@ -17,7 +17,7 @@ from snapshots import opened
 
 from raft_threads.log import LogEntry
 from raft_threads.server.events.recorder import EventRecorder
-from raft_threads.server.raft_server import KeyValueServer
+from raft_threads.server.process.raft_server import KeyValueServer
 from raft_threads.state import Role, Unsaved
 from raft_threads.state_machine import append_command, increment_command
 

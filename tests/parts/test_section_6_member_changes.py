@@ -12,8 +12,8 @@ from raft_threads.configuration import (
     format_configuration,
     parse_configuration,
 )
-from raft_threads.server.member_changes import CHANGE_UNDER_WAY, format_members, new_members
 from raft_threads.server.network.client_messages import Change, ChangeMembers, NotExecuted
+from raft_threads.server.operations.member_lists import CHANGE_UNDER_WAY, format_members, new_members
 
 
 def members(*servers: int) -> Members:

@@ -21,7 +21,7 @@ from raft_threads.server.network.addresses import format_cluster
 from raft_threads.server.network.client_messages import Change
 from raft_threads.server.network.connection import CannotConnect
 from raft_threads.server.network.keys import ClusterKey
-from raft_threads.server.operations import change_members
+from raft_threads.server.operations.members import change_members
 
 pytestmark = pytest.mark.usefixtures("patient_clients")
 
@@ -72,7 +72,7 @@ def joining(directory, name, address):
 @pytest.mark.parametrize("slip", ["a mistyped port", "a server with an empty disk", "two servers more"])
 def test_a_new_address_that_would_cost_the_majority_is_rejected(tmp_path, monkeypatch, slip):
     """With two servers more, C_new would have its majority. But C_old needs n2, too."""
-    monkeypatch.setattr("raft_threads.server._roll_call.PATIENCE", 0.3)
+    monkeypatch.setattr("raft_threads.server.operations.majority_check.PATIENCE", 0.3)
     with grown_to_three(tmp_path) as (cluster, _, client), ExitStack() as stack:
         new = {**cluster, **free_addresses("n2", "n4", "n5")}
         started = {"a server with an empty disk": ["n2"], "two servers more": ["n4", "n5"]}.get(slip, [])
@@ -187,7 +187,7 @@ def test_a_client_that_outlives_a_wiped_cluster_says_to_make_a_new_client(tmp_pa
 @pytest.mark.skipif(not hasattr(socket, "AF_UNIX"), reason="Windows lets no program delete open files")
 @pytest.mark.parametrize("slip", ["rm -r", "rm log", "rm -r, and a backup in its place"])
 def test_a_server_stops_when_its_files_are_deleted(tmp_path, monkeypatch, slip):
-    monkeypatch.setattr("raft_threads.server._directory_thread._CHECK_EVERY", 0.01)
+    monkeypatch.setattr("raft_threads.server.process.directory_thread._CHECK_EVERY", 0.01)
     data = tmp_path / "data"
     with serving(data) as (server, client):
         client.execute(b"count")
@@ -202,7 +202,7 @@ def test_a_server_stops_when_its_files_are_deleted(tmp_path, monkeypatch, slip):
 @pytest.mark.skipif(not hasattr(socket, "AF_UNIX"), reason="Windows lets no program replace open files")
 @pytest.mark.parametrize("is_idle", [True, False])
 def test_a_server_whose_log_was_replaced_by_a_copy_stops_and_acknowledges_nothing_more(tmp_path, monkeypatch, is_idle):
-    monkeypatch.setattr("raft_threads.server._directory_thread._CHECK_EVERY", 0.01 if is_idle else 1000)
+    monkeypatch.setattr("raft_threads.server.process.directory_thread._CHECK_EVERY", 0.01 if is_idle else 1000)
     with serving(tmp_path) as (server, client):
         client.execute(b"count")
         shutil.copy(tmp_path / "log", tmp_path / "copy")
@@ -215,7 +215,7 @@ def test_a_server_whose_log_was_replaced_by_a_copy_stops_and_acknowledges_nothin
 
 def test_a_file_that_is_missing_for_a_moment_does_not_stop_the_server(tmp_path, monkeypatch):
     """On some file systems, a rename first deletes the old file."""
-    monkeypatch.setattr("raft_threads.server._directory_thread._CHECK_EVERY", 0.001)
+    monkeypatch.setattr("raft_threads.server.process.directory_thread._CHECK_EVERY", 0.001)
     stat, looks = Path.stat, []
 
     def missing_at_every_other_look(path, **options):

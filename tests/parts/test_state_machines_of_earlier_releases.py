@@ -12,7 +12,7 @@ from own_programs import Counter, counter_with, serving
 from raw_sockets import PATIENCE
 
 from raft_threads import SERVER_OPTIONS, LazyRecords, StateMachine
-from raft_threads.server.checked_machine import CheckedMachine
+from raft_threads.server.safeguards.checked_machine import CheckedMachine
 from raft_threads.server.system.runtime import Runtime
 
 SHORT_LOG = replace(SERVER_OPTIONS, snapshot_entries=10)

@@ -12,7 +12,7 @@ from raw_sockets import HELLO, RawClient, free_addresses, line
 
 import raft_threads
 from raft_threads.entry_format import format_entry
-from raft_threads.server.raft_server import KeyValueServer
+from raft_threads.server.process.raft_server import KeyValueServer
 
 PACKAGE = Path(raft_threads.__file__).parent
 # One step each, whatever they call inside: a rule of the paper, a call of the codec, and the end of a step.

@@ -12,7 +12,7 @@ from typing import Any, Optional
 
 from raft_threads.learn.clusters.free_ports import choose_addresses
 from raft_threads.server.client.client import Client
-from raft_threads.server.raft_server import KeyValueServer
+from raft_threads.server.process.raft_server import KeyValueServer
 
 PUTS = 100
 

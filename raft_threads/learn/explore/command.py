@@ -28,15 +28,15 @@ def main(argv: list[str]) -> int:
     if arguments.test is not None:
         _check_test_file(parser, arguments.test)
     try:  # only now, because these load the files that the learner has edited
-        from raft_threads.learn.explore import _choices, _report
+        from raft_threads.learn.explore import choices, report
     except Exception as error:
         print(f"{parser.prog}: {_why_the_rules_do_not_load(error)}", file=sys.stderr)
         return NO_VERDICT
-    bounds = _choices.bounds_to_search(arguments.terms, arguments.commands, arguments.restarts, arguments.late)
+    bounds = choices.bounds_to_search(arguments.terms, arguments.commands, arguments.restarts, arguments.late)
     try:
-        rule = _choices.rule_to_leave_out(arguments.without) if arguments.without else None
-        bounds = _choices.bounds_without(rule, bounds) if rule else bounds
-    except _choices.CannotExplore as error:
+        rule = choices.rule_to_leave_out(arguments.without) if arguments.without else None
+        bounds = choices.bounds_without(rule, bounds) if rule else bounds
+    except choices.CannotExplore as error:
         print(f"{parser.prog}: {printable(str(error))}", file=sys.stderr)
         return NO_VERDICT
     print(*_whose_rules(), "", sep="\n", flush=True)
@@ -46,7 +46,7 @@ def main(argv: list[str]) -> int:
     was_enabled = gc.isenabled()
     gc.disable()  # it would examine millions of tuples again and again, and none of them is garbage
     try:
-        return exit_code_of(parser.prog, lambda: _report.search_and_report(*settings))
+        return exit_code_of(parser.prog, lambda: report.search_and_report(*settings))
     finally:
         if was_enabled:
             gc.enable()

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
-from raft_threads.learn.explore import _safety
-from raft_threads.learn.explore._bounds import Bounds
-from raft_threads.learn.explore._model import Model, new_servers
-from raft_threads.learn.explore._progress import CalmRuns
-from raft_threads.learn.simulation._watchdog import Calls
+from raft_threads.learn.explore import safety
+from raft_threads.learn.explore.bounds import Bounds
+from raft_threads.learn.explore.model import Model, new_servers
+from raft_threads.learn.explore.progress import CalmRuns
+from raft_threads.learn.simulation.watchdog import Calls
 from raft_threads.state import State
 
 
@@ -22,7 +22,7 @@ class Replay:
         self.states = [server.state for server in self.servers]
         self._servers = {server.name: server for server in self.servers}
         self._views = {server.name: server.view() for server in self.servers}
-        self._history = _safety.History()
+        self._history = safety.History()
 
     def save_and_apply(self, state: State) -> None:
         """Save what a rule has changed, and apply committed entries. Raises InvariantViolation."""
@@ -33,7 +33,7 @@ class Replay:
         before = self._views[server.name]
         server.end_step()
         self._views[server.name] = server.view()
-        _safety.check_change(before, self._views[server.name])
+        safety.check_change(before, self._views[server.name])
 
     def restart(self, state: State) -> State:
         """Return the state of a server after a crash: what it reads from its disk."""
@@ -45,7 +45,7 @@ class Replay:
 
     def check_figure_3(self) -> None:
         """Raise InvariantViolation if a property does not hold."""
-        self._history = _safety.check_cluster(list(self._views.values()), self._history)
+        self._history = safety.check_cluster(list(self._views.values()), self._history)
 
     def check_progress(self) -> None:
         """Go on with a perfect network. Raises InvariantViolation unless a command reaches all state machines."""

@@ -125,5 +125,5 @@ FIGURE = Figure(
     "Replicated state machines",
     "§2",
     play,
-    "§2; raft_threads/server/raft_server.py, raft_threads/server/node.py, raft_threads/state_machine.py.",
+    "§2; raft_threads/server/process/raft_server.py, raft_threads/server/node.py, raft_threads/state_machine.py.",
 )

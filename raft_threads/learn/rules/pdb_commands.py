@@ -23,8 +23,8 @@ from raft_threads.learn.rules.describe_stop import description
 from raft_threads.learn.rules.find_code_and_tests import ROOT, code_of, first_line_of_body, place_of
 from raft_threads.learn.rules.servers_on_the_stack import ServersOnTheStack
 from raft_threads.learn.rules.stops import STOPS, Stop
-from raft_threads.learn.simulation._worth_a_stop import Step
 from raft_threads.learn.simulation.debuggers import known_at_every_prompt
+from raft_threads.learn.simulation.worth_a_stop import Step
 from raft_threads.server.system.platforms import become
 
 # The rules that a server follows at each moment. Their first parameter is its `state`.

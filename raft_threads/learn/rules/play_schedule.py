@@ -18,7 +18,7 @@ from raft_threads.learn.simulation.run_quietly import unlogged
 from raft_threads.learn.simulation.timings import QUICK
 from raft_threads.server.events.events import Observer
 from raft_threads.server.events.trace import Header, Trace
-from raft_threads.server.safeguards import SafetyViolation
+from raft_threads.server.safeguards.impossible_messages import SafetyViolation
 
 
 @dataclass

@@ -16,9 +16,9 @@ from traceback import walk_tb
 from types import FrameType
 from typing import Any, Callable, Optional
 
-from raft_threads.learn.simulation._worth_a_stop import Step, is_stepping, stories_in
 from raft_threads.learn.simulation.debuggers import OpenPrompts, debugger_behind
 from raft_threads.learn.simulation.scheduler import SECOND, Scheduler
+from raft_threads.learn.simulation.worth_a_stop import Step, is_stepping, stories_in
 
 # Modules that `step` and `where` leave out. Of the simulation itself, they only show the commands for scenarios.
 _MACHINERY = "raft_threads.learn.simulation."

@@ -12,7 +12,7 @@ from functools import partial
 from typing import Any, Callable, NoReturn, Optional
 
 from raft_threads import state_machine
-from raft_threads.server.client._cluster_status import ClusterStatus
+from raft_threads.server.client.cluster_status import ClusterStatus
 from raft_threads.server.client.leader_requests import GRACE, Deadline, LeaderRequests, Repeating
 from raft_threads.server.client.one_cluster import OneCluster
 from raft_threads.server.client.server_reports import ServerReport, ask_server

@@ -30,7 +30,7 @@ from raft_threads.learn.clusters.free_ports import choose_addresses
 from raft_threads.server.client.client import Client
 from raft_threads.server.network.addresses import Address
 from raft_threads.server.network.client_messages import ServerStatus
-from raft_threads.server.raft_server import KeyValueServer
+from raft_threads.server.process.raft_server import KeyValueServer
 
 CLUSTER = "benched"
 

@@ -15,9 +15,9 @@ from processes import environment
 from terminals import Terminal
 
 from raft_threads import election
-from raft_threads.learn.explore import _choices, _report
+from raft_threads.learn.explore import choices, report
 from raft_threads.learn.rules import RULES
-from raft_threads.learn.simulation._watchdog import Calls
+from raft_threads.learn.simulation.watchdog import Calls
 from raft_threads.server.system.garbage import freezer
 
 WITHOUT = "run_demo.py explore --without "
@@ -65,7 +65,7 @@ def test_a_picture_shows_that_a_server_does_not_know_what_is_committed(say):
 
 
 def test_a_stuck_cluster_is_told_with_what_repeats_and_violates_nothing(say, monkeypatch):
-    monkeypatch.setattr(_choices, "DEFAULT_BOUNDS", [first_with(restarts=True, progress=True, servers=3)])
+    monkeypatch.setattr(choices, "DEFAULT_BOUNDS", [first_with(restarts=True, progress=True, servers=3)])
     said = say(WITHOUT + "F2.Leaders.3.2")
     assert said.code == 1 and "violated" not in said.out
     assert "4. From here on, the network is perfect. n1 times out" in said.out
@@ -90,7 +90,7 @@ def test_the_steps_of_later_sections_are_told(say, rule, says):
 
 
 def test_the_all_clear_names_the_sizes_and_what_was_never_run(say, monkeypatch):
-    monkeypatch.setattr(_choices, "DEFAULT_BOUNDS", [first_with(reads=1, progress=True), first_with(servers=5)])
+    monkeypatch.setattr(choices, "DEFAULT_BOUNDS", [first_with(reads=1, progress=True), first_with(servers=5)])
     said = say("run_demo.py explore")
     never_run = in_one_line(said.out).partition("It has never run")[2]
     assert said.code == 0 and "2 and 5 servers" in in_one_line(said.out) and "§6" not in never_run
@@ -199,7 +199,7 @@ def test_ctrl_c_tells_what_was_covered(say, monkeypatch):
     def interrupt(search):
         raise KeyboardInterrupt
 
-    monkeypatch.setattr(_report, "_show_progress", interrupt)
+    monkeypatch.setattr(report, "_show_progress", interrupt)
     said = say("run_demo.py explore")
     assert said.code == 130 and re.search(
         r" \d+ states 3 servers, 2 terms, restarts.*: only the runs of up to \d steps", in_one_line(said.out)

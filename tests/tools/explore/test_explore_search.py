@@ -8,14 +8,14 @@ import pytest
 from edited_rules import ONE_LEADER, RESTARTS, SAFE, STALE, STUCK, WRONG, Edit, first_with
 
 from raft_threads.learn.checks.properties import InvariantViolation
-from raft_threads.learn.explore import _choices
-from raft_threads.learn.explore._bounds import DEFAULT_BOUNDS, QUICK_BOUNDS, Bounds
-from raft_threads.learn.explore._printing import verdict_of
-from raft_threads.learn.explore._search import Search
-from raft_threads.learn.explore._shortcuts import Renaming
-from raft_threads.learn.explore._test_file import source_of_test
+from raft_threads.learn.explore import choices
+from raft_threads.learn.explore.bounds import DEFAULT_BOUNDS, QUICK_BOUNDS, Bounds
+from raft_threads.learn.explore.printing import verdict_of
+from raft_threads.learn.explore.search import Search
+from raft_threads.learn.explore.shortcuts import Renaming
+from raft_threads.learn.explore.write_test_file import source_of_test
 from raft_threads.learn.rules import RULES
-from raft_threads.learn.simulation._watchdog import Calls
+from raft_threads.learn.simulation.watchdog import Calls
 
 NO_LIMIT = 10**9
 REPEATS = [pytest.mark.repeats, pytest.mark.timeout(600)]
@@ -111,8 +111,8 @@ def test_a_safe_edit_is_not_accused_within_the_bounds_where_it_matters(name, bou
 
 def is_taken(rule):
     try:
-        return bool(_choices.rule_to_leave_out(rule.id).loses)
-    except _choices.CannotExplore:
+        return bool(choices.rule_to_leave_out(rule.id).loses)
+    except choices.CannotExplore:
         return False
 
 

@@ -8,7 +8,7 @@ import pytest
 from processes import ROOT
 from terminals import Terminal
 
-from raft_threads.learn.simulation._worth_a_stop import OWN_WORK
+from raft_threads.learn.simulation.worth_a_stop import OWN_WORK
 
 TRACE = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "--trace"]
 SIMULATED = "tests/cluster/test_section_5_2_elections_on_servers.py::"

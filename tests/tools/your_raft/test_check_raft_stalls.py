@@ -8,9 +8,9 @@ import pytest
 from planted_rafts import ANSWERS, SOUND, STALLS, Variant, without_states
 from virtual_rafts import check_virtually
 
-from raft_threads.learn.your_raft.check_raft._steps import Steps
 from raft_threads.learn.your_raft.check_raft.exceptions import Exceptions
 from raft_threads.learn.your_raft.check_raft.explain_stall import Stall
+from raft_threads.learn.your_raft.check_raft.steps import Steps
 from raft_threads.learn.your_raft.check_raft.traffic import SENT, Message, Rpc, Step
 from raft_threads.messages import RequestVote, RequestVoteReply
 

@@ -16,7 +16,7 @@ from raft_threads.learn.rules import play_schedule
 from raft_threads.learn.rules.rule import Schedule
 from raft_threads.learn.simulation import run as simulation
 from raft_threads.server.events.trace import Trace, read_trace
-from raft_threads.server.safeguards import SafetyViolation
+from raft_threads.server.safeguards.impossible_messages import SafetyViolation
 
 SEEDS = 12
 # How long a random run has faults, in virtual seconds.

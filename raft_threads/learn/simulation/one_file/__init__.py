@@ -1,6 +1,6 @@
 """Runs a server that is built like `first_server.py`, unchanged in virtual time, and shows how its threads collide.
 
-It may import what `simulation` may. Read `run.py` first, then `_cluster.py`, `world.py` and `checks.py`.
-`imports.py` gives the file the stand-ins in `threads.py`, `sockets.py` and `files.py`. `explain.py` and `_stalls.py`
+It may import what `simulation` may. Read `run.py` first, then `cluster.py`, `world.py` and `checks.py`.
+`imports.py` gives the file the stand-ins in `threads.py`, `sockets.py` and `files.py`. `explain.py` and `stalls.py`
 turn a mistake into a `picture.py`.
 """

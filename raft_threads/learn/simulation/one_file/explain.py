@@ -1,6 +1,6 @@
 """Explains a mistake: finds the threads that collided, keeps the steps that matter, and names the rule to read.
 
-A step is known by its position among the steps of its server. `_stalls.py` explains a cluster that is stuck.
+A step is known by its position among the steps of its server. `stalls.py` explains a cluster that is stuck.
 """
 
 from __future__ import annotations

@@ -9,10 +9,10 @@ from tempfile import TemporaryDirectory
 from typing import Optional
 
 from raft_threads.learn.simulation.debuggers import known_at_every_prompt
-from raft_threads.learn.simulation.one_file import _late_timeouts, _stalls, explain
-from raft_threads.learn.simulation.one_file._cluster import Cluster
-from raft_threads.learn.simulation.one_file._outside import keep_servers_inside
+from raft_threads.learn.simulation.one_file import explain, late_timeouts, stalls
+from raft_threads.learn.simulation.one_file.cluster import Cluster
 from raft_threads.learn.simulation.one_file.explain import Mistake
+from raft_threads.learn.simulation.one_file.outside import keep_servers_inside
 from raft_threads.learn.simulation.one_file.watchdog import watchdog
 from raft_threads.learn.simulation.one_file.world import Found, World
 from raft_threads.learn.simulation.pdb_in_threads import pdb_knows_threads
@@ -49,7 +49,7 @@ class Run(Cluster):
                     part()
                     self.recover()
                 if self.seed % 4 == 2:
-                    _late_timeouts.provoke(self)
+                    late_timeouts.provoke(self)
                 self.end()
             except Found as found:
                 return found.args[0]  # type: ignore[no-any-return]
@@ -126,7 +126,7 @@ class Run(Cluster):
 
         if self.run_until(rebels, 2 * self.timeout) and is_steady:
             follower, calls = self.running[rebels()[0]], [*self.calls, (self.scheduler.now_ns, None)]
-            self.fail(_stalls.needless_election(follower, self.running[leader], victim, calls))
+            self.fail(stalls.needless_election(follower, self.running[leader], victim, calls))
         self.must_commit(f"although only {victim} is partitioned off")
         self._depose_by_a_shorter_log(victim)
 
@@ -199,7 +199,7 @@ class Run(Cluster):
         puts = list(self.puts)
         self.run_until(lambda: all(each.task.done for each in puts), self._patience())
         # Explain now, while there are still commands that may wake them.
-        stuck = {each: _stalls.endless_put(each, self._recent(), self.sources) for each in puts if not each.task.done}
+        stuck = {each: stalls.endless_put(each, self._recent(), self.sources) for each in puts if not each.task.done}
         if not self.run_until(lambda: all(each.task.done for each in stuck), _LONGEST_PUT, puts=False):
             self.fail(next(mistake for each, mistake in stuck.items() if not each.task.done))
         for lock, (process, mistake) in self.suspicions.items():

@@ -6,9 +6,9 @@ import sys
 from collections.abc import Hashable
 from contextlib import AbstractContextManager
 
-from raft_threads.learn.simulation._watchdog import interrupt, watching
 from raft_threads.learn.simulation.one_file.world import MUST_WAIT, World
 from raft_threads.learn.simulation.scheduler import Killed
+from raft_threads.learn.simulation.watchdog import interrupt, watching
 
 # We look so often, in real seconds, and give up on a thread that has not moved on after so many looks.
 INTERVAL, LOOKS = 0.25, 12

@@ -1,6 +1,6 @@
 """`check-raft` runs anyone's Raft: it is the servers' network, their clients and their bad luck.
 
-Read `faults.py` and its `_steps.py` first, then `cluster.py` with `server_process.py` and `clients.py`. `run_log.py`
+Read `faults.py` and its `steps.py` first, then `cluster.py` with `server_process.py` and `clients.py`. `run_log.py`
 and `states_from_messages.py` turn the servers' output into states for the checker, and `report.py` says what it found.
 If the servers serve no clients, `explain_stall.py` says why. It may import what `your_raft` may.
 """

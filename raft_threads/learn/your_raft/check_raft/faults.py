@@ -8,8 +8,8 @@ from typing import Callable, Optional
 
 from raft_threads.learn.checks.histories import READ, WRITE
 from raft_threads.learn.checks.states import CANDIDATE, FOLLOWER, LEADER
-from raft_threads.learn.your_raft.check_raft._steps import ENOUGH, Steps, confirms_own_entry
 from raft_threads.learn.your_raft.check_raft.cluster import DELAY, LONG_DELAY, PACE, Cluster
+from raft_threads.learn.your_raft.check_raft.steps import ENOUGH, Steps, confirms_own_entry
 from raft_threads.learn.your_raft.check_raft.traffic import Message
 from raft_threads.messages import AppendEntries, RequestVote
 

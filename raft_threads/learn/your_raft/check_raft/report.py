@@ -14,10 +14,10 @@ from raft_threads.learn.checks.command import summary
 from raft_threads.learn.checks.histories import CAS, READ, WRITE, Operation, is_failed_cas
 from raft_threads.learn.checks.linearizability import Window, check, describe
 from raft_threads.learn.checks.properties import LINEARIZABILITY, LIVENESS
-from raft_threads.learn.your_raft.check_raft._stale_reads import who_answered
 from raft_threads.learn.your_raft.check_raft.clients import NO_SUCH_KEY, OTHER_VALUE
 from raft_threads.learn.your_raft.check_raft.cluster import Cluster
 from raft_threads.learn.your_raft.check_raft.faults import Faults
+from raft_threads.learn.your_raft.check_raft.stale_reads import who_answered
 from raft_threads.learn.your_raft.check_raft.trace_of_run import write_trace
 from raft_threads.learn.your_raft.check_raft.traffic import KILLED, SENT, Step
 from raft_threads.learn.your_raft.report_broken_rule import Mistake, broken, mistake_of, notes, points, read_again

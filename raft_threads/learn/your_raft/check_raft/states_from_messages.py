@@ -4,7 +4,7 @@ A RequestVote shows where a log ends. An AppendEntries shows the leader's commit
 that accepts one must have its entries. All else is unknown, so each state has `Bounds`, which favor the program. At the
 first message that we can't fit into this picture we stop, because a false alarm is worse than a miss.
 
-This file follows each server. `_known_logs.py` puts the logs together, and `_confirmations.py` counts the replies.
+This file follows each server. `known_logs.py` puts the logs together, and `confirmations.py` counts the replies.
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ from raft_threads.learn.checks.event_states import last_common_entry
 from raft_threads.learn.checks.judge import Judge
 from raft_threads.learn.checks.logs import is_part
 from raft_threads.learn.checks.states import CANDIDATE, FOLLOWER, LEADER, Bounds, Disk, Entry, ServerState
-from raft_threads.learn.your_raft.check_raft._confirmations import Confirmation, Confirmations
-from raft_threads.learn.your_raft.check_raft._known_logs import MOST_UNSENT, KnownLogs, NotUnderstood, longer
+from raft_threads.learn.your_raft.check_raft.confirmations import Confirmation, Confirmations
+from raft_threads.learn.your_raft.check_raft.known_logs import MOST_UNSENT, KnownLogs, NotUnderstood, longer
 from raft_threads.learn.your_raft.check_raft.log_numbering import Numbering, NumberingLearner
 from raft_threads.learn.your_raft.check_raft.traffic import ARRIVED, KILLED, SENT, Message, Step
 from raft_threads.learn.your_raft.states_from_lines import StatesOfLines

@@ -12,7 +12,7 @@ from typing import Any, Callable, Optional
 
 from raft_threads.learn.checks.states import ServerState
 from raft_threads.learn.simulation.debuggers import debugger_behind
-from raft_threads.learn.simulation.one_file import _stalls, _watched, explain
+from raft_threads.learn.simulation.one_file import explain, stalls, watched
 from raft_threads.learn.simulation.one_file import records as kind
 from raft_threads.learn.simulation.one_file.explain import Mistake
 from raft_threads.learn.simulation.one_file.files import Disk, _real_file_in
@@ -90,8 +90,8 @@ class Cluster(World):
     def watch(self, process: Process, server: Any) -> None:
         """Check the state with which a server has started, and watch each use of it from now on."""
         super().watch(process, server)
-        _watched.mix_in(_watched.WatchedLog, server.state.log)
-        _watched.mix_in(_watched.WatchedState, server.state)
+        watched.mix_in(watched.WatchedLog, server.state.log)
+        watched.mix_in(watched.WatchedState, server.state)
 
     def read_ports(self, module: Any) -> None:
         """Take the servers' names from the file."""
@@ -174,7 +174,7 @@ class Cluster(World):
     def hang(self, sentence: str) -> Mistake:
         """Explain why the cluster is stuck."""
         away = self.partitioned | (set(self.servers) - self.running.keys())
-        mistake = _stalls.hang(self.running.values(), away, sentence, self._recent())
+        mistake = stalls.hang(self.running.values(), away, sentence, self._recent())
         if mistake.steps:
             return mistake
         best = max((now for now in self.states.latest.values() if now.server not in away), key=rank)
@@ -185,14 +185,14 @@ class Cluster(World):
             why = f"No server leads. {best.server} is a candidate in term {best.term}, with votes from {listed(votes)}"
         else:
             why = f"No server leads or runs for election. {best.server} is a follower in term {best.term}"
-        threads = _stalls.doings(self.running[best.server])
+        threads = stalls.doings(self.running[best.server])
         return Mistake(f"{sentence} {why}, and this is what its threads are doing.", threads)
 
     def _patience(self) -> float:
         return PATIENCE * self.timeout
 
-    def _recent(self) -> _stalls.Recent:
-        return _stalls.Recent(self.scheduler.now_ns - round(self._patience() / 2 * SECOND), self.calls)
+    def _recent(self) -> stalls.Recent:
+        return stalls.Recent(self.scheduler.now_ns - round(self._patience() / 2 * SECOND), self.calls)
 
     def must_commit(self, when: str) -> None:
         """Fail unless clients get answers."""

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from typing import Any, NamedTuple, Optional
 
 from raft_threads import compaction
-from raft_threads.learn.explore import _section_6
-from raft_threads.learn.explore._section_5 import Act, Rpc, expect
+from raft_threads.learn.explore import section_6
+from raft_threads.learn.explore.section_5 import Act, Rpc, expect
 from raft_threads.log import LogEntry, SnapshotMetadata
 from raft_threads.messages import InstallSnapshot, InstallSnapshotReply
 
@@ -19,7 +19,7 @@ class Snapshot(NamedTuple):
     applied: tuple[LogEntry, ...] = ()
 
 
-class Server(_section_6.Server):
+class Server(section_6.Server):
     """A server that also has a snapshot on its disk."""
 
     snapshot = Snapshot()

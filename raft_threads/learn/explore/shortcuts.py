@@ -19,8 +19,8 @@ from operator import itemgetter
 from typing import Any, Callable, TypeVar, cast
 
 from raft_threads.configuration import Configuration, parse_configuration
-from raft_threads.learn.explore._bounds import Bounds
-from raft_threads.learn.explore._section_5 import Server
+from raft_threads.learn.explore.bounds import Bounds
+from raft_threads.learn.explore.section_5 import Server
 from raft_threads.log import CONFIGURATION, Log, LogEntry, SnapshotMetadata
 from raft_threads.server.events.entry_text import member_sets
 from raft_threads.state import Extensions, ReadRounds, Role, State

@@ -13,11 +13,11 @@ from raft_threads.cli.hints import hint, is_project, prog
 from raft_threads.cli.paragraphs import MARGIN, wrapped
 from raft_threads.cli.programs import INTERRUPTED
 from raft_threads.learn.checks.exit_codes import NO_VERDICT
-from raft_threads.learn.explore._bounds import Bounds
-from raft_threads.learn.explore._outside_state import NoVerdict
-from raft_threads.learn.explore._printing import legend_of, lines_of, verdict_of
-from raft_threads.learn.explore._search import Run, Search, TooManyStates
-from raft_threads.learn.explore._test_file import source_of_test
+from raft_threads.learn.explore.bounds import Bounds
+from raft_threads.learn.explore.outside_state import NoVerdict
+from raft_threads.learn.explore.printing import legend_of, lines_of, verdict_of
+from raft_threads.learn.explore.search import Run, Search, TooManyStates
+from raft_threads.learn.explore.write_test_file import source_of_test
 from raft_threads.learn.rules import RULES
 from raft_threads.server.events.sentences import listed
 from raft_threads.server.system.platforms import PYTHON_IN_VENV, to_type

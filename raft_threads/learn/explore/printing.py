@@ -13,12 +13,12 @@ from raft_threads.cli.paragraphs import WIDTH
 from raft_threads.configuration import parse_configuration
 from raft_threads.learn.checks.properties import _STATEMENTS, COMMITMENT, LINEARIZABILITY, LIVENESS, InvariantViolation
 from raft_threads.learn.diagrams.log_drawing import Row, draw_rows
-from raft_threads.learn.explore import _section_8
-from raft_threads.learn.explore._model import Cluster, Fate, Step
-from raft_threads.learn.explore._outside_state import SECTIONS
-from raft_threads.learn.explore._search import Run
-from raft_threads.learn.explore._section_5 import Act, Rpc, Server
-from raft_threads.learn.simulation._watchdog import DoesNotReturn
+from raft_threads.learn.explore import section_8
+from raft_threads.learn.explore.model import Cluster, Fate, Step
+from raft_threads.learn.explore.outside_state import SECTIONS
+from raft_threads.learn.explore.search import Run
+from raft_threads.learn.explore.section_5 import Act, Rpc, Server
+from raft_threads.learn.simulation.watchdog import DoesNotReturn
 from raft_threads.log import CONFIGURATION, LogEntry
 from raft_threads.messages import InstallSnapshot, RequestVote
 from raft_threads.server.events.entry_text import configuration_text
@@ -209,7 +209,7 @@ def _losses(old: Server, new: Server) -> list[str]:
 
 
 def _reads_ended(server: Server) -> int:
-    return server.reads_begun - bool(server.read) if isinstance(server, _section_8.Server) else 0
+    return server.reads_begun - bool(server.read) if isinstance(server, section_8.Server) else 0
 
 
 def _configuration(entry: LogEntry) -> str:

@@ -20,7 +20,8 @@ from raft_threads.server.storage.interface import StorageError
 from raft_threads.server.system.runtime import Runtime, _has_left_the_debugger
 from raft_threads.state_machine import LazyRecords, StateMachine
 
-logger = logging.getLogger(__name__)
+# Programs configure their logging by this name.
+logger = logging.getLogger("raft_threads.server.checked_machine")
 
 METHODS = ("apply", "query", "capture", "restore", "check")
 # An exception's text may quote a whole command, but our message must fit into the JSON line of an answer.

@@ -8,8 +8,8 @@ from typing import NamedTuple, Optional
 
 from raft_threads import reads, replication
 from raft_threads.learn.checks.properties import LINEARIZABILITY, InvariantViolation
-from raft_threads.learn.explore import _section_7
-from raft_threads.learn.explore._section_5 import Act, Rpc
+from raft_threads.learn.explore import section_7
+from raft_threads.learn.explore.section_5 import Act, Rpc
 
 
 class Read(NamedTuple):
@@ -20,7 +20,7 @@ class Read(NamedTuple):
     last_write: int
 
 
-class Server(_section_7.Server):
+class Server(section_7.Server):
     """A server at which one read at a time may be waiting."""
 
     read: Optional[Read] = None

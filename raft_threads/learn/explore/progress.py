@@ -10,8 +10,8 @@ from itertools import permutations
 from typing import NoReturn, Optional
 
 from raft_threads.learn.checks.properties import LIVENESS, InvariantViolation
-from raft_threads.learn.explore._model import FAILURES, Cluster, Model, Step
-from raft_threads.learn.explore._section_5 import Act, Server
+from raft_threads.learn.explore.model import FAILURES, Cluster, Model, Step
+from raft_threads.learn.explore.section_5 import Act, Server
 
 # With wrong rules, the RPCs may go on changing something forever.
 _MOST_ROUNDS = 20

@@ -7,7 +7,6 @@ from dataclasses import replace
 from typing import Optional
 
 from raft_threads.configuration import Configuration
-from raft_threads.server.member_changes import format_members, new_members
 from raft_threads.server.network.addresses import Address
 from raft_threads.server.network.client_messages import (
     MACHINE_FAILED,
@@ -37,6 +36,7 @@ from raft_threads.server.network.peer_addresses import PeerAddresses
 from raft_threads.server.network.transport import RequestRefused
 from raft_threads.server.network.wire import MAX_RESULT_BYTES, Message, result_fits
 from raft_threads.server.node import Node
+from raft_threads.server.operations.member_lists import format_members, new_members
 
 
 class ClientService:

@@ -5,8 +5,8 @@ That is a `Timer` that fires just as it is cancelled, or a timeout that waits in
 
 from __future__ import annotations
 
-from raft_threads.learn.simulation.one_file import _stalls
-from raft_threads.learn.simulation.one_file._cluster import Cluster
+from raft_threads.learn.simulation.one_file import stalls
+from raft_threads.learn.simulation.one_file.cluster import Cluster
 from raft_threads.learn.simulation.one_file.records import Line
 from raft_threads.learn.simulation.policies import MILLISECOND
 
@@ -57,7 +57,7 @@ def must_try_again(run: Cluster, candidate: str) -> None:
     if not run.run_until(lambda: run.term(candidate) > term, run._patience(), puts=False):
         others = set(run.servers) - {candidate}
         sentence = f"{candidate} gets no votes, but doesn't try again."
-        run.fail(_stalls.hang(run.running.values(), others, sentence, run._recent()))
+        run.fail(stalls.hang(run.running.values(), others, sentence, run._recent()))
 
 
 def wait_for_timeouts(run: Cluster, place: tuple[Line, ...]) -> None:
@@ -84,4 +84,4 @@ def release(run: Cluster) -> None:
     for delay, heard, term in outdated:
         state = vars(delay.thread.process.state)
         if state["current_term"] > term and state["voted_for"] == state["id"]:
-            run.fail(_stalls.stale_timeout(delay, heard))
+            run.fail(stalls.stale_timeout(delay, heard))

@@ -7,11 +7,11 @@ from collections import deque
 from collections.abc import Hashable, Iterable
 from typing import Callable, NamedTuple, Optional
 
-from raft_threads.learn.explore._bounds import Bounds
-from raft_threads.learn.explore._model import FAILURES, Cluster, Model, Step, new_servers
-from raft_threads.learn.explore._outside_state import OutsideState
-from raft_threads.learn.explore._progress import CalmRuns
-from raft_threads.learn.simulation._watchdog import Calls
+from raft_threads.learn.explore.bounds import Bounds
+from raft_threads.learn.explore.model import FAILURES, Cluster, Model, Step, new_servers
+from raft_threads.learn.explore.outside_state import OutsideState
+from raft_threads.learn.explore.progress import CalmRuns
+from raft_threads.learn.simulation.watchdog import Calls
 from raft_threads.server.system.runtime import _has_left_the_debugger
 
 # A state of a single server, with the cached results of its rules, takes as much memory as so many of a cluster.

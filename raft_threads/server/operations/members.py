@@ -15,15 +15,15 @@ from raft_threads.extensions import TransferRefused
 from raft_threads.log import SnapshotMetadata
 from raft_threads.membership import ChangeRefused
 from raft_threads.server import _callers
-from raft_threads.server._failures import outcome_of_stop
 from raft_threads.server._futile_waits import is_left_out
-from raft_threads.server._members import give_up_change
-from raft_threads.server._roll_call import MajorityCheck, Probe, roll_call
 from raft_threads.server.events.events import TransferBegan, TransferGivenUp
-from raft_threads.server.member_changes import CHANGE_UNDER_WAY
 from raft_threads.server.monitor import Monitor
 from raft_threads.server.network.client_messages import NotExecuted, OutcomeUnknown
 from raft_threads.server.network.transport import REFUSED_US
+from raft_threads.server.operations.majority_check import MajorityCheck, Probe, roll_call
+from raft_threads.server.operations.member_lists import CHANGE_UNDER_WAY
+from raft_threads.server.peers import give_up_change
+from raft_threads.server.safeguards.failures import outcome_of_stop
 from raft_threads.server.waiting_clients import WakeUp
 from raft_threads.state import Role, State
 

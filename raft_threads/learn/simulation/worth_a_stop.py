@@ -21,8 +21,8 @@ OWN_WORK = {
     "server.waiting_clients": "settle",
     "server.snapshot_thread": "_write",
     "server.node": "_submit result_of _begin_read",
-    "server.operations": "_begin_change _hand_over take_snapshot",
-    "server._step_down_thread": "work",
+    "server.operations.members": "_begin_change _hand_over take_snapshot",
+    "server.step_down_thread": "work",
     "membership": "append_configuration",  # `react` calls it
 }
 RULES = "election replication membership compaction sessions reads extensions state_machine".split()
@@ -89,7 +89,7 @@ def _is_work(frame: Optional[FrameType]) -> bool:
     if module not in RULES and not _is_users(frame):
         return False
     caller = frame.f_back
-    if caller is not None and _module_of(caller) == "server.checked_machine":  # it only watches the state machine
+    if caller is not None and _module_of(caller) == "server.safeguards.checked_machine":  # it only watches
         caller = caller.f_back
     return _is_work(caller) or (module in RULES and caller is not None and is_script(caller))
 

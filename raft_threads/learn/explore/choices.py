@@ -6,8 +6,8 @@ from typing import Optional
 
 from raft_threads.cli.hints import hint
 from raft_threads.learn.checks.properties import _STATEMENTS, LIVENESS
-from raft_threads.learn.explore._bounds import DEFAULT_BOUNDS, Bounds
-from raft_threads.learn.explore._outside_state import MODULES
+from raft_threads.learn.explore.bounds import DEFAULT_BOUNDS, Bounds
+from raft_threads.learn.explore.outside_state import MODULES
 from raft_threads.learn.rules import Rule, UnknownRule, rule_named
 
 # These rules are in the paper's modules, but they only decide when something is due.

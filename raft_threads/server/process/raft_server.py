@@ -14,22 +14,22 @@ from types import FrameType
 from typing import Any, Callable, NoReturn, Optional, TypeVar
 
 from raft_threads.configuration import Configuration, Member
-from raft_threads.server._ctrl_c import InterruptibleNode, is_held
-from raft_threads.server._directory_thread import DirectoryThread
-from raft_threads.server.checked_machine import warn_if_used_before
-from raft_threads.server.client_service import ClientService
 from raft_threads.server.events.events import Observer
 from raft_threads.server.monitor import Monitor
-from raft_threads.server.network._probe import AddressProbe
 from raft_threads.server.network.addresses import Address
 from raft_threads.server.network.call_arguments import check_key, checked_servers
 from raft_threads.server.network.keys import ClusterKey
+from raft_threads.server.network.probe import AddressProbe
 from raft_threads.server.network.rpc_server import RpcServer
 from raft_threads.server.network.tcp_transport import TcpTransport
 from raft_threads.server.network.transport import Transport
 from raft_threads.server.network.wire import Message
 from raft_threads.server.node import Node
 from raft_threads.server.options import SERVER_OPTIONS, Options
+from raft_threads.server.process.client_service import ClientService
+from raft_threads.server.process.ctrl_c import InterruptibleNode, is_held
+from raft_threads.server.process.directory_thread import DirectoryThread
+from raft_threads.server.safeguards.checked_machine import warn_if_used_before
 from raft_threads.server.storage.durable_files import sync_file
 from raft_threads.server.storage.file_storage import AnyPath, FileStorage
 from raft_threads.server.storage.interface import StorageError

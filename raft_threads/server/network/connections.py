@@ -11,10 +11,10 @@ from typing import Optional
 from weakref import WeakSet
 
 from raft_threads.configuration import MAX_SERVERS
-from raft_threads.server.network._hello import WrongSender
-from raft_threads.server.network._repeated_errors import RepeatedErrors
-from raft_threads.server.network._sockets import hang_up
 from raft_threads.server.network.client_presence import _RequestInProgress
+from raft_threads.server.network.hello import WrongSender
+from raft_threads.server.network.repeated_errors import RepeatedErrors
+from raft_threads.server.network.sockets import hang_up
 from raft_threads.server.network.transport import RequestRefused
 from raft_threads.server.network.wire import Message
 from raft_threads.server.system.platforms import ask_for_descriptors

@@ -9,10 +9,10 @@ from typing import Optional
 
 from raft_threads import extensions, membership
 from raft_threads.configuration import Configuration
-from raft_threads.server import cluster_identity
 from raft_threads.server.events.events import MembershipChangeGivenUp
 from raft_threads.server.monitor import Monitor, Worker
 from raft_threads.server.network.client_messages import NotExecuted, OutcomeUnknown
+from raft_threads.server.safeguards import cluster_identity
 from raft_threads.state import CatchUp, Role
 
 

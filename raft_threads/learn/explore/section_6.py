@@ -9,8 +9,8 @@ from typing import Any, Optional
 
 from raft_threads import membership
 from raft_threads.configuration import Member
-from raft_threads.learn.explore import _section_5
-from raft_threads.learn.explore._section_5 import Act, Rpc
+from raft_threads.learn.explore import section_5
+from raft_threads.learn.explore.section_5 import Act, Rpc
 from raft_threads.log import CONFIGURATION
 from raft_threads.messages import AppendEntries, RequestVote
 
@@ -18,7 +18,7 @@ from raft_threads.messages import AppendEntries, RequestVote
 _NOW, _ELECTION_TIMEOUT = 0.0, 1.0
 
 
-class Server(_section_5.Server):
+class Server(section_5.Server):
     """A server whose peers are those of its latest configuration."""
 
     def acts(self, last_write: int) -> Iterator[Act]:

@@ -7,13 +7,13 @@ import textwrap
 from collections.abc import Iterator
 from typing import Any, Callable, Optional
 
-from raft_threads.learn.explore._bounds import Bounds
-from raft_threads.learn.explore._model import FAILURES, Fate, Step
-from raft_threads.learn.explore._outside_state import NoVerdict
-from raft_threads.learn.explore._printing import sentences_of, verdict_of
-from raft_threads.learn.explore._search import Run
-from raft_threads.learn.explore._section_5 import ALL_BYTES, Act
-from raft_threads.learn.simulation._watchdog import Calls
+from raft_threads.learn.explore.bounds import Bounds
+from raft_threads.learn.explore.model import FAILURES, Fate, Step
+from raft_threads.learn.explore.outside_state import NoVerdict
+from raft_threads.learn.explore.printing import sentences_of, verdict_of
+from raft_threads.learn.explore.search import Run
+from raft_threads.learn.explore.section_5 import ALL_BYTES, Act
+from raft_threads.learn.simulation.watchdog import Calls
 from raft_threads.messages import RequestVote
 from raft_threads.server.system.runtime import _has_left_the_debugger
 

@@ -13,20 +13,21 @@ import threading
 from pathlib import Path
 from typing import Optional
 
-from raft_threads.server._failures import no_thread_left
 from raft_threads.server.events.events import Observer
 from raft_threads.server.events.log_lines import LogLines
 from raft_threads.server.network.addresses import Address
 from raft_threads.server.network.keys import ClusterKey
 from raft_threads.server.network.rpc_server import CannotListen
-from raft_threads.server.one_core import LeaderOnOneCore, one_core_helps
-from raft_threads.server.raft_server import KeyValueServer
+from raft_threads.server.process.one_core import LeaderOnOneCore, one_core_helps
+from raft_threads.server.process.raft_server import KeyValueServer
+from raft_threads.server.safeguards.failures import no_thread_left
 from raft_threads.server.storage.interface import StorageError
 from raft_threads.server.system.garbage import freeze_survivors
 from raft_threads.server.system.platforms import block_signals, unblock_signals
 from raft_threads.server.system.signals import STOP_SIGNALS, ignore_signals, interrupt_once
 
-logger = logging.getLogger(__name__)
+# Programs configure their logging by this name.
+logger = logging.getLogger("raft_threads.server.serve")
 
 # How many seconds to wait until the log's last lines are read.
 PATIENCE_WITH_READERS = 2.0

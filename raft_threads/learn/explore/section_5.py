@@ -12,8 +12,8 @@ from typing import Any, NamedTuple, Optional
 
 from raft_threads import election, replication
 from raft_threads.configuration import Configuration
-from raft_threads.learn.explore._bounds import Bounds
-from raft_threads.learn.explore._safety import View
+from raft_threads.learn.explore.bounds import Bounds
+from raft_threads.learn.explore.safety import View
 from raft_threads.log import COMMAND, LogEntry, SnapshotMetadata
 from raft_threads.messages import REPLY_TO, AppendEntries, RequestVote
 from raft_threads.server import node

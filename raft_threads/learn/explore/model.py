@@ -12,18 +12,18 @@ from enum import Enum
 from typing import Any, NamedTuple, Optional
 
 from raft_threads.learn.checks.properties import InvariantViolation
-from raft_threads.learn.explore import _safety, _section_5, _section_6, _section_7, _section_8
-from raft_threads.learn.explore._bounds import Bounds
-from raft_threads.learn.explore._safety import History, View
-from raft_threads.learn.explore._section_5 import ALL_ENTRIES, Act, Rpc, Server
-from raft_threads.learn.explore._shortcuts import Values, copy_of, remembered
-from raft_threads.learn.simulation._watchdog import Calls, DoesNotReturn
+from raft_threads.learn.explore import safety, section_5, section_6, section_7, section_8
+from raft_threads.learn.explore.bounds import Bounds
+from raft_threads.learn.explore.safety import History, View
+from raft_threads.learn.explore.section_5 import ALL_ENTRIES, Act, Rpc, Server
+from raft_threads.learn.explore.shortcuts import Values, copy_of, remembered
+from raft_threads.learn.simulation.watchdog import Calls, DoesNotReturn
 from raft_threads.server.system.runtime import _has_left_the_debugger
 from raft_threads.state import Role
 
 # How a step can go wrong: a property is violated, or a rule raises, exits, or never returns.
 FAILURES = (Exception, SystemExit, DoesNotReturn)
-_SERVERS = {5: _section_5.Server, 6: _section_6.Server, 7: _section_7.Server, 8: _section_8.Server}
+_SERVERS = {5: section_5.Server, 6: section_6.Server, 7: section_7.Server, 8: section_8.Server}
 
 
 class Cluster(NamedTuple):
@@ -207,7 +207,7 @@ class Model:
                 rpc = getattr(changed, act.method)(*act.arguments)
                 changed.end_step()
                 if act.method != "restart":
-                    _safety.check_change(self._view(server), changed.view())
+                    safety.check_change(self._view(server), changed.view())
         except FAILURES as error:
             if _has_left_the_debugger(error):
                 raise
@@ -225,5 +225,5 @@ class Model:
 
     @remembered
     def _checked(self, history: History, *servers: View) -> History:
-        extended = _safety.check_cluster(servers, history)
+        extended = safety.check_cluster(servers, history)
         return history if vars(extended) == vars(history) else self.values.unique(extended)

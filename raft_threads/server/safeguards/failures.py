@@ -6,10 +6,10 @@ import logging
 from bdb import BdbQuit
 from typing import Optional
 
-from raft_threads.server.checked_machine import StateMachineError
 from raft_threads.server.events.emitter import Emitter
 from raft_threads.server.events.events import Stopped
 from raft_threads.server.network.client_messages import MACHINE_FAILED, OutcomeUnknown
+from raft_threads.server.safeguards.checked_machine import StateMachineError
 from raft_threads.server.storage.interface import StorageError
 from raft_threads.server.system.runtime import _has_left_the_debugger, _python_is_ending
 
