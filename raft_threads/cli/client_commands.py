@@ -149,7 +149,7 @@ def parse_amount(text: str) -> int:
 
 def status(client: Client, arguments: argparse.Namespace) -> int:
     """Print the state of every server, as a table or as JSON."""
-    reports, notes = client._status_and_notes()
+    reports, notes = client.status_and_notes()
     if arguments.json:
         print(json.dumps([report.values() for report in reports], indent=2))
         print("".join(f"{mistake}\n" for mistake in other_clusters(reports)), end="", file=sys.stderr)

@@ -61,7 +61,7 @@ def parser_with(program: str, *adders: Callable[[Any], None]) -> argparse.Argume
     return parser
 
 
-def _sentence_of_rule(rule: str) -> str:
+def sentence_of_rule(rule: str) -> str:
     """Return what a rule says, for the report of a command that the rule book itself builds on."""
     return str(pkgutil.resolve_name("raft_threads.learn.rules.RULES")[rule].says)
 

@@ -25,6 +25,6 @@ def syntax_tree(text: str, file: str = "<unknown>") -> ast.Module:
 
 
 @lru_cache(maxsize=32)
-def _shared_syntax_tree(text: str) -> ast.Module:
+def shared_syntax_tree(text: str) -> ast.Module:
     """Parse a file only once, for callers that look up one function after another. They must not change the tree."""
     return syntax_tree(text)

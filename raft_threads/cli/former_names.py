@@ -221,6 +221,8 @@ FORMER_CONTENTS = {
         "learn.your_raft.check_raft.protocol.SERVICES_OF_MAELSTROM"
     ),
     "learn.your_raft.check_raft.faults.*": "learn.your_raft.check_raft.steps.*",
+    "learn.your_raft.check_raft.faults.MORE_PATIENCE": "learn.your_raft.check_raft.steps.MOST_EXTENSIONS",
+    "learn.your_raft.check_raft.faults.PATIENCE": "learn.your_raft.check_raft.steps.PROGRESS_TIMEOUT",
     "replication.bare_heartbeat": "server.peer_thread.bare_heartbeat",
     "replication.has_lost_entries": "server.safeguards.impossible_messages.has_lost_entries",
     "replication.record_own_match": "replication.record_own_disk",
@@ -230,7 +232,7 @@ FORMER_CONTENTS = {
     "learn.simulation.one_file.explain.needless_election": "learn.simulation.one_file.stalls.needless_election",
     "learn.simulation.one_file.explain.sleepers": "learn.simulation.one_file.stalls.doings",
     "learn.simulation.one_file.run.OVERSLEPT_NS": "learn.simulation.one_file.cluster.OVERSLEPT_NS",
-    "learn.simulation.one_file.run.PATIENCE": "learn.simulation.one_file.cluster.PATIENCE",
+    "learn.simulation.one_file.run.PATIENCE": "learn.simulation.one_file.cluster.TIMEOUTS_FOR_PROGRESS",
     "learn.simulation.one_file.run.TICK_NS": "learn.simulation.one_file.cluster.TICK_NS",
     "learn.simulation.one_file.run.rank": "learn.simulation.one_file.cluster.rank",
     "learn.simulation.one_file.world.WatchedLog": "learn.simulation.one_file.watched.WatchedLog",
@@ -249,9 +251,9 @@ FORMER_CONTENTS = {
     "server.network.rpc_server.sender_of": "server.network.hello.sender_of",
     "server.operations.*": "server.operations.members.*",
     "server.operations.change_members": "server.operations.members.change_members",
-    "server.operations.take_snapshot": "server.operations.members.take_snapshot",
-    "server.operations.transfer_leadership": "server.operations.members.transfer_leadership",
-    "server.operations.wait_for_next_leader": "server.operations.members.wait_for_next_leader",
+    "server.operations.take_snapshot": "server.operations.snapshot.take_snapshot",
+    "server.operations.transfer_leadership": "server.operations.transfer.transfer_leadership",
+    "server.operations.wait_for_next_leader": "server.operations.transfer.wait_for_next_leader",
     "server.safeguards.*": "server.safeguards.impossible_messages.*",
     "server.safeguards.has_lost_entries": "server.safeguards.impossible_messages.has_lost_entries",
     "server.waiting_clients.*": "server.network.client_messages.*",
@@ -268,10 +270,7 @@ FORMER_CONTENTS = {
 _FORMER_METHODS = {
     "server.monitor.Monitor.give_up_change": "server.peers.give_up_change",
     "server.monitor.Monitor.hears_from_leader": "server.peers.hears_from_leader",
-    "server.monitor.Monitor.link_peers": "server.peers.link_peers",
-    "server.monitor.Monitor.oversleeping": "server.monitor.Monitor._sleepers_with_work",
-    "server.monitor.Monitor.peer_thread_ended": "server.peers.peer_thread_ended",
-    "server.monitor.Monitor.refuse_unless_leader": "server._callers.refuse_unless_leader",
+    "server.monitor.Monitor.oversleeping": "server.monitor.Monitor.sleepers_with_work",
 }
 
 # What releases offered, and nothing of today uses.

@@ -11,7 +11,7 @@ from typing import NamedTuple, Optional
 from raft_threads import __version__
 from raft_threads.cli.commands import AT_FIRST, LEARNING, SERVING, Command, Parsed, parser_with
 from raft_threads.cli.hints import PROJECT, for_this_place, is_project
-from raft_threads.server.system.runtime import _NoThreadLeft
+from raft_threads.server.system.runtime import NoThreadLeft
 from raft_threads.server.system.streams import printable, run_and_flush
 
 # The exit code after Ctrl-C: 128 plus the number of SIGINT, as a shell reports it.
@@ -75,7 +75,7 @@ def start(argv: Optional[list[str]], program: Program) -> int:
         return run_and_flush(program.name, lambda: run(words, program), program.reader_has_gone)
     except KeyboardInterrupt:
         return INTERRUPTED
-    except _NoThreadLeft as error:
+    except NoThreadLeft as error:
         print(f"{program.name}: {error}", file=sys.stderr)
         return 2
 

@@ -1,6 +1,16 @@
-"""Everything that runs: one server's lock, its threads, and the functions that callers use (§5).
+"""Everything that runs (§5). The files here are one node: a lock, and the threads that share it.
 
-It may import the paper. Read `node.py` first: its docstring names the next ones. Then `raft_server.py` puts sockets,
-files and a state machine around a node, and `serve.py` runs that as a process. The folders build on each other, the
-last one first in this list: client, network, storage, events, system.
+It may import the paper. Read `node.py` first, then `monitor.py`. An election goes through `election_thread.py`,
+`disk_thread.py`, `peer_thread.py` and the other server's `handlers.py`; a write then ends in `apply_thread.py`.
+
+Each folder may import those below it:
+
+    process/      a node in a real process: RaftServer, `serve`, its clients; stopping, Ctrl-C, forks
+    operations/   what a caller asks of a node beyond one command: other members, a transfer, a snapshot
+    safeguards/   what the paper doesn't need: a state machine that fails, two clusters, impossible messages
+    client/       the client library
+    network/      blocking sockets, and the format of messages
+    storage/      files that survive a crash
+    events/       what has happened, for log lines, the demo and the checks
+    system/       threads, clock and chance; what differs between systems
 """

@@ -7,10 +7,12 @@ from collections import deque
 from contextlib import nullcontext
 from typing import Any, Optional
 
+from raft_threads import membership
 from raft_threads.log import LogEntry
 from raft_threads.server.network.call_arguments import LONGEST_TIMEOUT
-from raft_threads.server.network.client_messages import NotExecuted, SessionExpired
+from raft_threads.server.network.client_messages import NotExecuted, NotLeader, OutcomeUnknown, SessionExpired
 from raft_threads.server.system.runtime import Runtime
+from raft_threads.state import Role, State
 
 
 class WakeUp:
@@ -155,3 +157,52 @@ class WaitingCallers:
         self.reads.clear()
         self.being_answered.clear()
         self.change = None
+
+    def end_change(self, failure: Optional[Exception]) -> None:
+        """Wake the operator who waits for a membership change, if there is one."""
+        change, self.change = self.change, None
+        self.change_needs_check = False
+        if change is None:
+            return
+        if failure is None:
+            change.succeed(b"")
+        else:
+            change.fail(failure)
+
+
+# Beyond §5: callers who would otherwise wait in vain
+
+
+def answer_operator(waiting: WaitingCallers, state: State, was_catching_up: bool) -> None:
+    """Tell the operator if the membership change is complete, or if this server can no longer complete it (§6)."""
+    lost = "this server lost its leadership before the membership change was complete"
+    if state.role is Role.LEADER:
+        if not membership.change_is_under_way(state):
+            waiting.end_change(None)
+    elif was_catching_up:
+        waiting.end_change(NotExecuted(f"{lost}; it never began"))
+    else:  # we have appended C_old,new. Even if our log no longer has it, other logs may (Fig. 8)
+        waiting.end_change(OutcomeUnknown(lost))
+
+
+def end_futile_waits(waiting: WaitingCallers, state: State) -> None:
+    """Fail the reads of a former leader, and the commands whose outcome it will never learn (§8).
+
+    Its other commands keep waiting, because the next leader will tell it what was committed at their indexes.
+    """
+    if state.role is Role.LEADER:
+        return
+    while waiting.reads:
+        waiting.reads.popleft().fail(NotLeader(state.leader_id))
+    for proposal in waiting.proposals.take_range(state.log.last_index + 1):
+        why = "another leader has replaced the entry in our log; other servers may still have it"
+        proposal.fail(OutcomeUnknown(why))
+    if is_left_out(state):
+        for proposal in waiting.proposals.take_range(state.commit_index + 1):
+            why = "this server is leaving the cluster, so it won't learn whether the command is committed"
+            proposal.fail(OutcomeUnknown(why))
+
+
+def is_left_out(state: State) -> bool:
+    """Return whether C_new lacks this server (§6). Once a leader has appended C_new, it tells such a server nothing."""
+    return state.id not in state.configuration.sets[-1]

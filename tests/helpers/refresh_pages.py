@@ -36,7 +36,7 @@ from edited_rules import SAFE, WRONG  # noqa: E402
 
 from raft_threads.__main__ import main_of_demo  # noqa: E402
 from raft_threads.learn.diagrams.log_drawing import LEGEND  # noqa: E402
-from raft_threads.learn.explore import _printing  # noqa: E402
+from raft_threads.learn.explore import printing  # noqa: E402
 from raft_threads.learn.explore.search import Search  # noqa: E402
 from raft_threads.learn.figures import FIGURES  # noqa: E402
 from raft_threads.learn.rules.story_player import Player  # noqa: E402
@@ -144,8 +144,8 @@ def scene(name: str) -> str:
 def explored(name: str) -> str:
     with WRONG[name].in_place():
         run = Search(10**6).within_each([WRONG[name].bounds])
-    steps = [f"{number}. {sentence}" for number, sentence in enumerate(_printing.sentences_of(run), 1)]
-    return "\n".join([*steps, "", *list(_printing.pictures_of(run))[-1], "", _printing.verdict_of(run.error)[0]])
+    steps = [f"{number}. {sentence}" for number, sentence in enumerate(printing.sentences_of(run), 1)]
+    return "\n".join([*steps, "", *list(printing.pictures_of(run))[-1], "", printing.verdict_of(run.error)[0]])
 
 
 @lru_cache(maxsize=None)

@@ -17,8 +17,7 @@ from drawing import (
 from raft_threads import compaction, election, replication
 from raft_threads.configuration import Configuration
 from raft_threads.messages import InstallSnapshotReply
-from raft_threads.server.handlers import refuse_the_impossible
-from raft_threads.server.safeguards.impossible_messages import SafetyViolation
+from raft_threads.server.safeguards.impossible_messages import SafetyViolation, refuse_the_impossible
 from raft_threads.state import IncomingSnapshot, Role, State
 
 C3, CHANGING = Configuration.of(THREE), joint(THREE, ("n3", "n4"))

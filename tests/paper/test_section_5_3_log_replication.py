@@ -5,8 +5,7 @@ from drawing import append_entries, entries_of, leader, server, terms_of
 
 from raft_threads import replication
 from raft_threads.messages import AppendEntriesReply
-from raft_threads.server.handlers import refuse_the_impossible
-from raft_threads.server.safeguards.impossible_messages import SafetyViolation
+from raft_threads.server.safeguards.impossible_messages import SafetyViolation, refuse_the_impossible
 from raft_threads.state import Role
 
 # How many bytes each entry of these tests has.

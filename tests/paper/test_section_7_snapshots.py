@@ -19,8 +19,7 @@ from raft_threads import compaction, election, reads, replication
 from raft_threads.configuration import Configuration
 from raft_threads.log import COMMAND, NO_OP, Log, LogEntry
 from raft_threads.messages import AppendEntriesReply, RequestVote
-from raft_threads.server.handlers import refuse_the_impossible
-from raft_threads.server.safeguards.impossible_messages import SafetyViolation
+from raft_threads.server.safeguards.impossible_messages import SafetyViolation, refuse_the_impossible
 from raft_threads.state import State
 
 C3, LATER = Configuration.of(THREE), joint(THREE, ("n4",))

@@ -72,7 +72,7 @@ def joining(directory, name, address):
 @pytest.mark.parametrize("slip", ["a mistyped port", "a server with an empty disk", "two servers more"])
 def test_a_new_address_that_would_cost_the_majority_is_rejected(tmp_path, monkeypatch, slip):
     """With two servers more, C_new would have its majority. But C_old needs n2, too."""
-    monkeypatch.setattr("raft_threads.server.operations.majority_check.PATIENCE", 0.3)
+    monkeypatch.setattr("raft_threads.server.operations.majority_check.ROLL_CALL_TIMEOUT", 0.3)
     with grown_to_three(tmp_path) as (cluster, _, client), ExitStack() as stack:
         new = {**cluster, **free_addresses("n2", "n4", "n5")}
         started = {"a server with an empty disk": ["n2"], "two servers more": ["n4", "n5"]}.get(slip, [])
@@ -103,7 +103,7 @@ def test_silent_new_addresses_leave_the_other_servers_time_to_answer(simulated, 
         return False
 
     new = tuple(Member(each.id, f"{each.id}:2") if each.id in moved else each for each in n1.members().members)
-    assert change_members(n1.monitor, new, 1.0, _probe=waits_at_both_addresses).members == new
+    assert change_members(n1.monitor, new, 1.0, None, None, waits_at_both_addresses).members == new
 
 
 def test_another_transport_may_find_its_peers_whatever_their_addresses_say(tmp_path):

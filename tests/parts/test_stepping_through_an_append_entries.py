@@ -21,7 +21,7 @@ RULES_AND_CODEC = {"state", "log", "configuration", "election", "replication", "
     "entry_format",
     "wire",
 }
-MOST_STEPS, MOST_CHANGES_OF_FILE = 45, 32
+MOST_STEPS, MOST_CHANGES_OF_FILE = 45, 33
 
 
 class Steps:

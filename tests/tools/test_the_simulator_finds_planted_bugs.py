@@ -17,7 +17,7 @@ from raft_threads.learn.rules import RULES
 from raft_threads.learn.rules.play_schedule import loss_in, play
 from raft_threads.learn.simulation.run import Plan, run
 from raft_threads.learn.simulation.sweep import Summary
-from raft_threads.server import _futile_waits, disk_thread, monitor, node
+from raft_threads.server import disk_thread, monitor, node, waiting_clients
 from raft_threads.server.monitor import NEVER
 from raft_threads.server.network.client_messages import NotExecuted, NotLeader
 from raft_threads.server.storage.durable_files import Directory
@@ -119,8 +119,8 @@ def commit_does_not_wake_the_applier(patch: pytest.MonkeyPatch) -> None:
 
 def the_search_for_sleepers_overlooks_the_applier(patch: pytest.MonkeyPatch) -> None:
     """The same, in the function that decides whom to wake. The check must not rely on that function."""
-    original = monitor.Monitor._sleepers_with_work
-    patch.setattr(monitor.Monitor, "_sleepers_with_work", lambda self: [w for w in original(self) if w.name != "apply"])
+    original = monitor.Monitor.sleepers_with_work
+    patch.setattr(monitor.Monitor, "sleepers_with_work", lambda self: [w for w in original(self) if w.name != "apply"])
 
 
 def the_end_of_a_write_wakes_no_thread(patch: pytest.MonkeyPatch) -> None:
@@ -147,7 +147,7 @@ def a_former_leader_says_that_its_commands_were_not_executed(patch: pytest.Monke
 
 def a_removed_leader_lets_its_clients_wait(patch: pytest.MonkeyPatch) -> None:
     """§6: no leader will tell it what became of their commands."""
-    patch.setattr(_futile_waits, "is_left_out", lambda state: False)
+    patch.setattr(waiting_clients, "is_left_out", lambda state: False)
 
 
 SOAK = [pytest.mark.soak, pytest.mark.timeout(600)]

@@ -17,13 +17,13 @@ class FirstCommits:
     """Knows whether the lines show what leaders commit."""
 
     def __init__(self, facts: Facts) -> None:
-        self._facts = facts
+        self.facts = facts
         # The first commit that a follower's line showed, but no leader's line.
         self.hidden: Optional[Finding] = None
 
     def see(self, before: ServerState, now: ServerState, entry: Entry) -> bool:
         """Judge a server that commits `entry` first, and not as a leader. Return whether it is committed."""
-        facts, leader = self._facts, self._facts.leaders.get(now.term)
+        facts, leader = self.facts, self.facts.leaders.get(now.term)
         if not facts.exact and (leader is None or now.leads()):
             return False
         text = f"{now.server} commits entry {entry.index} of term {entry.term}, but no leader has committed it"
@@ -38,12 +38,12 @@ class FirstCommits:
         facts.doubt(doubt.is_committed)
         return was_stored
 
-    def _is_stored(self, entry: Entry, now: ServerState) -> bool:
+    def is_stored(self, entry: Entry, now: ServerState) -> bool:
         """Return whether a leader may have committed `entry`.
 
         For that, a majority stores it, or a later entry, in the term of that one (§5.4.2).
         """
-        facts, members = self._facts, self._facts.members(now)
+        facts, members = self.facts, self.facts.members(now)
         silent = members - facts.latest.keys()
         leader = facts.leaders[now.term]
         for log in (now.log, facts.in_term[leader.server, now.term].log):
@@ -59,21 +59,21 @@ class _Doubt:
     """A follower's commit that no leader's line has shown. Later lines may still clear the follower."""
 
     def __init__(self, commits: FirstCommits, finding: Finding, follower: ServerState, entry: Entry) -> None:
-        self._commits, self._facts = commits, commits._facts
+        self._commits, self.facts = commits, commits.facts
         self._finding, self._follower, self._entry = finding, follower, entry
-        self.is_stored = commits._is_stored(entry, follower)
+        self.is_stored = commits.is_stored(entry, follower)
         # The leader that must have told the follower, if we know that.
         self.told_by: Optional[str] = None
 
     def is_committed(self, later: Optional[ServerState]) -> Optional[bool]:
         """Return whether the follower was right, after a `later` line or at the end. None means: keep asking."""
         if later is None:
-            return self._was_hidden() or not self._facts.in_order
-        is_soon = self._facts.is_soon_after(later, self._follower)
+            return self._was_hidden() or not self.facts.in_order
+        is_soon = self.facts.is_soon_after(later, self._follower)
         # By the clock, this line may still have come before the follower's.
         is_open = is_soon and later.when is not None
         if is_open and not self.is_stored:
-            self.is_stored = self._commits._is_stored(self._entry, self._follower)
+            self.is_stored = self._commits.is_stored(self._entry, self._follower)
         if self.told_by is not None:
             if later.server != self.told_by:
                 return None

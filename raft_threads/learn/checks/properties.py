@@ -11,7 +11,7 @@ LOG_MATCHING = "Log Matching"
 LEADER_COMPLETENESS = "Leader Completeness"
 STATE_MACHINE_SAFETY = "State Machine Safety"
 # What each of them says, and where the paper explains it.
-_STATEMENTS = {
+STATEMENTS = {
     ELECTION_SAFETY: ("A term has at most one leader.", "§5.2"),
     LEADER_APPEND_ONLY: ("A leader only appends entries; it never changes or deletes one.", "§5.3"),
     LOG_MATCHING: ("If two logs share an entry with the same index and term, they are identical up to it.", "§5.3"),

@@ -10,7 +10,7 @@ from functools import lru_cache
 from pathlib import Path
 from typing import NamedTuple
 
-from raft_threads.cli.docstrings import _shared_syntax_tree
+from raft_threads.cli.docstrings import shared_syntax_tree
 from raft_threads.learn.rules import RULES, Rule, UnknownRule, rule_named, rules_asked_with
 from raft_threads.learn.rules.find_pytest import ExerciseError as ExerciseError
 from raft_threads.server.system.text_files import encoding_of
@@ -75,7 +75,7 @@ def all_exercises() -> dict[str, Exercise]:
             found[rule.id] = Exercise(rule.id, rule.says, rule.read, module, (function,))
     for module in MODULES:
         text = (PROJECT / "raft_threads" / f"{module}.py").read_text(encoding="utf-8")
-        says = (ast.get_docstring(_shared_syntax_tree(text)) or "").partition("\n")[0]
+        says = (ast.get_docstring(shared_syntax_tree(text)) or "").partition("\n")[0]
         names = [name for name, function in functions_in(text).items() if ast.get_docstring(function)]
         written = tuple(name for name in names if not name.endswith("__"))
         sections = ", ".join(re.findall(r"§[0-9.]*[0-9]", says))
@@ -101,7 +101,7 @@ def exercise_named(text: str) -> Exercise:
 def functions_in(text: str) -> dict[str, ast.FunctionDef]:
     """Return the functions and methods in a file's text by their names."""
     found: dict[str, ast.FunctionDef] = {}
-    for node in _shared_syntax_tree(text).body:
+    for node in shared_syntax_tree(text).body:
         if isinstance(node, ast.FunctionDef):
             found[node.name] = node
         elif isinstance(node, ast.ClassDef):

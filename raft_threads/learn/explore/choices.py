@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Optional
 
 from raft_threads.cli.hints import hint
-from raft_threads.learn.checks.properties import _STATEMENTS, LIVENESS
+from raft_threads.learn.checks.properties import LIVENESS, STATEMENTS
 from raft_threads.learn.explore.bounds import DEFAULT_BOUNDS, Bounds
 from raft_threads.learn.explore.outside_state import MODULES
 from raft_threads.learn.rules import Rule, UnknownRule, rule_named
@@ -47,7 +47,7 @@ def rule_to_leave_out(name: str) -> Rule:
 
 def bounds_without(rule: Rule, all_bounds: list[Bounds]) -> list[Bounds]:
     """Return `all_bounds` so that the search soon shows what `rule` is for. Raises CannotExplore if it can't."""
-    is_of_figure_3 = section_of(rule) == 5 and rule.loses in ("", *_STATEMENTS)
+    is_of_figure_3 = section_of(rule) == 5 and rule.loses in ("", *STATEMENTS)
     if not is_of_figure_3 and all_bounds != list(DEFAULT_BOUNDS):
         raise CannotExplore(
             f"bounds of your own cover only §5 and Figure 3; leave them out to see the harm without {rule.id}"

@@ -18,7 +18,7 @@ from raft_threads.learn.explore.safety import History, View
 from raft_threads.learn.explore.section_5 import ALL_ENTRIES, Act, Rpc, Server
 from raft_threads.learn.explore.shortcuts import Values, copy_of, remembered
 from raft_threads.learn.simulation.watchdog import Calls, DoesNotReturn
-from raft_threads.server.system.runtime import _has_left_the_debugger
+from raft_threads.server.system.runtime import has_left_the_debugger
 from raft_threads.state import Role
 
 # How a step can go wrong: a property is violated, or a rule raises, exits, or never returns.
@@ -209,7 +209,7 @@ class Model:
                 if act.method != "restart":
                     safety.check_change(self._view(server), changed.view())
         except FAILURES as error:
-            if _has_left_the_debugger(error):
+            if has_left_the_debugger(error):
                 raise
             # A rule that has raised may have left half a change behind, which can't be drawn.
             failed = changed if isinstance(error, InvariantViolation) else copy_of(server)

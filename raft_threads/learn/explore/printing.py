@@ -11,7 +11,7 @@ from itertools import zip_longest
 from raft_threads.cli.hints import PROJECT
 from raft_threads.cli.paragraphs import WIDTH
 from raft_threads.configuration import parse_configuration
-from raft_threads.learn.checks.properties import _STATEMENTS, COMMITMENT, LINEARIZABILITY, LIVENESS, InvariantViolation
+from raft_threads.learn.checks.properties import COMMITMENT, LINEARIZABILITY, LIVENESS, STATEMENTS, InvariantViolation
 from raft_threads.learn.diagrams.log_drawing import Row, draw_rows
 from raft_threads.learn.explore import section_8
 from raft_threads.learn.explore.model import Cluster, Fate, Step
@@ -230,7 +230,7 @@ def verdict_of(error: BaseException) -> tuple[str, str]:
         if error.property in _OTHER_VERDICTS:
             what, why = _OTHER_VERDICTS[error.property]
             return what, f"{error.detail}. {why}"
-        statement, section = _STATEMENTS[error.property]
+        statement, section = STATEMENTS[error.property]
         return f"{error.property} is violated.", f'{error.detail}. The property says: "{statement}" ({section})'
     if isinstance(error, DoesNotReturn):
         return "A rule never returns.", f"It was stopped{where(error)}"

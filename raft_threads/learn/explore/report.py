@@ -21,7 +21,7 @@ from raft_threads.learn.explore.write_test_file import source_of_test
 from raft_threads.learn.rules import RULES
 from raft_threads.server.events.sentences import listed
 from raft_threads.server.system.platforms import PYTHON_IN_VENV, to_type
-from raft_threads.server.system.runtime import _has_left_the_debugger
+from raft_threads.server.system.runtime import has_left_the_debugger
 
 _NOTHING_ELSE = "No read is stale, and where progress is checked, the cluster recovers on a perfect network."
 _NEVER_RUN = (
@@ -59,7 +59,7 @@ def search_and_report(
         _paragraph(f"{advice} If you have added a field that keeps growing, the states never end.")
         return NO_VERDICT
     except (NoVerdict, BdbQuit, SystemExit) as error:
-        why = "stopped in the debugger" if _has_left_the_debugger(error) else error
+        why = "stopped in the debugger" if has_left_the_debugger(error) else error
         print(f"{prog('explore')}: no verdict: {why}", file=sys.stderr)
         return NO_VERDICT
     _report_all_clear(search)

@@ -12,7 +12,7 @@ from raft_threads.learn.explore.model import FAILURES, Cluster, Model, Step, new
 from raft_threads.learn.explore.outside_state import OutsideState
 from raft_threads.learn.explore.progress import CalmRuns
 from raft_threads.learn.simulation.watchdog import Calls
-from raft_threads.server.system.runtime import _has_left_the_debugger
+from raft_threads.server.system.runtime import has_left_the_debugger
 
 # A state of a single server, with the cached results of its rules, takes as much memory as so many of a cluster.
 _WEIGHT_OF_A_SERVER = 20
@@ -63,7 +63,7 @@ class Search:
         for bounds in all_bounds:
             gc.collect()  # frees the states of the bounds before
             run = self._within(Model(bounds, self.calls))
-            if run is not None and _has_left_the_debugger(run.error):
+            if run is not None and has_left_the_debugger(run.error):
                 raise run.error
             outside_state.check()
             if run is not None:

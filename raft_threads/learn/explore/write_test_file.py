@@ -15,7 +15,7 @@ from raft_threads.learn.explore.search import Run
 from raft_threads.learn.explore.section_5 import ALL_BYTES, Act
 from raft_threads.learn.simulation.watchdog import Calls
 from raft_threads.messages import RequestVote
-from raft_threads.server.system.runtime import _has_left_the_debugger
+from raft_threads.server.system.runtime import has_left_the_debugger
 
 _FILE = '''"""A run that `explore` has found. {verdict}
 
@@ -74,7 +74,7 @@ def _ends_in(error: BaseException, body: str, calls: Calls) -> bool:
         with calls:
             exec(_IMPORTS.format(more="") + body, {"only_if": lambda *condition: None})
     except FAILURES as again:
-        if _has_left_the_debugger(again):
+        if has_left_the_debugger(again):
             raise
         return type(again) is type(error) and verdict_of(again)[0] == verdict_of(error)[0]
     return False

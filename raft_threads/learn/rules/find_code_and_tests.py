@@ -12,7 +12,7 @@ from pathlib import Path
 from types import CodeType
 from typing import Any, NamedTuple
 
-from raft_threads.cli.docstrings import _shared_syntax_tree
+from raft_threads.cli.docstrings import shared_syntax_tree
 from raft_threads.learn.rules import resolve
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -52,7 +52,7 @@ def marked_tests() -> dict[str, list[str]]:
 def sentence_of(test: str) -> str:
     """Return what a test says: the first paragraph of its docstring, without the ids and sections before it."""
     file, _, name = test.partition("[")[0].partition("::")
-    module = _shared_syntax_tree((ROOT / file).read_text(encoding="utf-8"))
+    module = shared_syntax_tree((ROOT / file).read_text(encoding="utf-8"))
     function = next(each for each in module.body if isinstance(each, ast.FunctionDef) and each.name == name)
     says = " ".join((ast.get_docstring(function) or "").partition("\n\n")[0].split())
     return says.partition(": ")[2] or says

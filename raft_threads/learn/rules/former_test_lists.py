@@ -10,7 +10,7 @@ import re
 from itertools import groupby
 from pathlib import Path
 
-from raft_threads.cli.docstrings import _shared_syntax_tree
+from raft_threads.cli.docstrings import shared_syntax_tree
 from raft_threads.learn.rules import RULES, Rule
 from raft_threads.learn.rules.find_code_and_tests import ROOT, marked_tests
 
@@ -59,7 +59,7 @@ def row(says: str, rules: list[Rule]) -> str:
 def sentence_of(test: str) -> str:
     """Return what a test says: its docstring without the rule's id. If that is no sentence, its name is one."""
     file, _, name = test.partition("::")
-    module = _shared_syntax_tree((ROOT / file).read_text(encoding="utf-8"))
+    module = shared_syntax_tree((ROOT / file).read_text(encoding="utf-8"))
     function = next(each for each in module.body if isinstance(each, ast.FunctionDef) and each.name == name)
     says = " ".join((ast.get_docstring(function) or "").partition("\n\n")[0].split())
     says = re.sub(rf"^{_PLACE}(?:[,;]? (?:and )?{_PLACE})*(?:, [A-Z][\w ,-]+)?[:.] ", "", says)

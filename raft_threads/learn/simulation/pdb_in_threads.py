@@ -234,6 +234,6 @@ def failed_in(scheduler: Scheduler, error: Any) -> str:
     """
     traceback = getattr(error, "__traceback__", error)
     functions = [frame.f_code for frame, _ in walk_tb(traceback)]
-    if scheduler.failed_task is None or Scheduler._switch.__code__ not in functions[:-1]:
+    if scheduler.failed_task is None or Scheduler.switch.__code__ not in functions[:-1]:
         return ""
     return scheduler.failed_task.name

@@ -28,7 +28,7 @@ from raft_threads.learn.simulation.debuggers import (
     refuse_to_wait_at_a_prompt,
 )
 from raft_threads.learn.simulation.policies import Policy
-from raft_threads.server.system.runtime import _NoThreadLeft
+from raft_threads.server.system.runtime import NoThreadLeft
 
 # pytest leaves this module out of its tracebacks.
 __tracebackhide__ = True
@@ -140,7 +140,7 @@ class Scheduler:
         try:
             task.thread.start()
         except RuntimeError:
-            self.fail(_NoThreadLeft())
+            self.fail(NoThreadLeft())
         self.tasks[task] = None
         if group is not None:
             group.tasks[task] = None
@@ -211,7 +211,7 @@ class Scheduler:
         me.wakes_by_itself = timeout_ns is not None
         if timeout_ns is not None:
             heapq.heappush(self._timers, (self.now_ns + timeout_ns, next(self._timer_numbers), me, me.parkings))
-        self._switch(me)
+        self.switch(me)
         me.why = "running"
         return me.woken
 
@@ -269,7 +269,7 @@ class Scheduler:
         elif stall_ns == 0 and self._ready:
             me.why = "ready"
             self._ready.append(me)
-            self._switch(me)
+            self.switch(me)
             me.why = "running"
 
     def hesitate(self) -> None:
@@ -284,7 +284,7 @@ class Scheduler:
 
     # The baton
 
-    def _switch(self, me: Task) -> None:
+    def switch(self, me: Task) -> None:
         following = self._next()
         if following is not me:
             self._hand_over(me, following)
@@ -409,7 +409,7 @@ class Scheduler:
 
     def _tell_where_it_happened(self, error: BaseException) -> None:
         """Add thread, time and seed to an error that is raised in main: the traceback does not have them."""
-        if isinstance(error, (BdbQuit, _NoThreadLeft)):  # no fault of the run; before Python 3.11, a note is printed
+        if isinstance(error, (BdbQuit, NoThreadLeft)):  # no fault of the run; before Python 3.11, a note is printed
             return
         task = self.failed_task or self.main
         add_note(error, f"in {task.name} at {self.now_ns / SECOND:.6f} s of virtual time, seed {self.seed}")

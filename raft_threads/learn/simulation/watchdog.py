@@ -9,7 +9,7 @@ from contextlib import AbstractContextManager, contextmanager
 from typing import Callable
 
 from raft_threads.learn.simulation.debuggers import is_at_a_prompt
-from raft_threads.server.system.runtime import _NoThreadLeft
+from raft_threads.server.system.runtime import NoThreadLeft
 
 # The watchdog looks so often, in real seconds. It counts looks and not time, so Ctrl-Z is no endless loop.
 INTERVAL = 0.25
@@ -53,7 +53,7 @@ def watching(
     try:
         watchdog.start()
     except RuntimeError as error:
-        raise _NoThreadLeft from error
+        raise NoThreadLeft from error
     try:
         yield
     finally:
@@ -76,14 +76,14 @@ class Calls:
     def __exit__(self, *exception: object) -> None:
         self._running[threading.get_ident()].pop()
 
-    def watched(self, patience: float = 2.0, interval: float = INTERVAL) -> AbstractContextManager[None]:
-        """During the block, raise DoesNotReturn in a call that has taken `patience` seconds."""
+    def watched(self, timeout: float = 2.0, interval: float = INTERVAL) -> AbstractContextManager[None]:
+        """During the block, raise DoesNotReturn in a call that has taken `timeout` seconds."""
 
         def outermost_calls() -> dict[int, int]:
             return {thread: call for thread, calls in list(self._running.items()) for call in calls[:1]}
 
         def is_stuck(thread: int, looks: int) -> None:
-            if looks * interval >= patience:
+            if looks * interval >= timeout:
                 interrupt(thread, DoesNotReturn)
 
         return watching(outermost_calls, is_stuck, interval)

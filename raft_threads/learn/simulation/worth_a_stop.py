@@ -21,7 +21,9 @@ OWN_WORK = {
     "server.waiting_clients": "settle",
     "server.snapshot_thread": "_write",
     "server.node": "_submit result_of _begin_read",
-    "server.operations.members": "_begin_change _hand_over take_snapshot",
+    "server.operations.members": "_begin_change",
+    "server.operations.transfer": "_hand_over",
+    "server.operations.snapshot": "take_snapshot",
     "server.step_down_thread": "work",
     "membership": "append_configuration",  # `react` calls it
 }
@@ -97,7 +99,7 @@ def _is_work(frame: Optional[FrameType]) -> bool:
 def _has_something_to_save(frame: FrameType) -> bool:
     """Return False for a `save` after a heartbeat, or of nothing but the cluster's id, as when a server starts."""
     variables = frame.f_locals
-    return any(variables.get("unsaved", ())) or not variables["self"]._state.is_saved()
+    return any(variables.get("unsaved", ())) or not variables["self"]._state.is_saved()  # noqa: SLF001
 
 
 def is_script(frame: FrameType, stories: Collection[str] = ()) -> bool:

@@ -176,14 +176,14 @@ class Client:
         deadline, leader = self._deadline(), self._leader  # before we look at the session, which may be the parent's
         if self._session is not None:
             return self._execute_once(self._session, command, deadline).result
-        return leader.ask(CommandResult, lambda patience: Command(command, patience), deadline).result
+        return leader.ask(CommandResult, lambda timeout: Command(command, timeout), deadline).result
 
     def query(self, query: bytes) -> bytes:
         """Return the leader's answer to `query`, without writing to the log (§8). May raise QueryFailed."""
         query = checked_bytes("query", query)
         deadline = self._deadline()
         return self._leader.ask(
-            CommandResult, lambda patience: Query(query, patience), deadline, Repeating.HARMLESS
+            CommandResult, lambda timeout: Query(query, timeout), deadline, Repeating.HARMLESS
         ).result
 
     def _execute_once(self, session: ClientSession, command: bytes, deadline: Deadline) -> CommandResult:
@@ -197,8 +197,8 @@ class Client:
             while True:
                 client_id = session.client_id(lambda: self._register(deadline), deadline)
 
-                def numbered(patience: float, client_id: int = client_id) -> Command:
-                    return Command(command, patience, client_id, sequence, session.first_unanswered())
+                def numbered(timeout: float, client_id: int = client_id) -> Command:
+                    return Command(command, timeout, client_id, sequence, session.first_unanswered())
 
                 try:
                     return self._leader.ask(CommandResult, numbered, deadline, Repeating.SAFE)
@@ -209,7 +209,7 @@ class Client:
 
     def _register(self, deadline: Deadline) -> int:
         """Open a session (§8; Diss. §6.3, RegisterClient). An unused one does no harm."""
-        answer = self._leader.ask(Registered, lambda patience: Register(patience), deadline, Repeating.HARMLESS)
+        answer = self._leader.ask(Registered, lambda timeout: Register(timeout), deadline, Repeating.HARMLESS)
         return answer.client_id
 
     # For operators (§6, §7; Diss. §3.10)
@@ -220,21 +220,21 @@ class Client:
         The leader knows which servers the cluster has, and where (§6). Without a leader, ask the servers that this
         client was made with.
         """
-        return self._status_and_notes()[0]
+        return self.status_and_notes()[0]
 
-    def _status_and_notes(self) -> tuple[list[ServerReport], list[str]]:
+    def status_and_notes(self) -> tuple[list[ServerReport], list[str]]:
         return ClusterStatus(self._cluster, self._connect, self._timeout, self._runtime).collect()
 
     def members(self) -> MembersReply:
         """Return the cluster's members, as the leader knows them (§6)."""
         deadline = self._deadline()
-        return self._leader.ask(MembersReply, lambda patience: MembersRequest(), deadline, Repeating.HARMLESS)
+        return self._leader.ask(MembersReply, lambda timeout: MembersRequest(), deadline, Repeating.HARMLESS)
 
     def change_members(self, change: Change, members: Sequence[str]) -> MembersReply:
         """Add or set `members`, each `id=host:port`, or remove them, each an `id`; return the new ones (§6)."""
         return self._leader.ask(
             MembersReply,
-            lambda patience: ChangeMembers(change, tuple(members), patience),
+            lambda timeout: ChangeMembers(change, tuple(members), timeout),
             self._deadline(),
             final=True,
         )
@@ -242,7 +242,7 @@ class Client:
     def transfer(self, target: Optional[str] = None) -> str:
         """Hand leadership over to `target`, or to any other server (Diss. §3.10); return the leader's message."""
         return self._leader.ask(
-            Done, lambda patience: TransferLeadership(target, patience), self._deadline(), final=True
+            Done, lambda timeout: TransferLeadership(target, timeout), self._deadline(), final=True
         ).message
 
     def take_snapshot(self, server: str) -> str:

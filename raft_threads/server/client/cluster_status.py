@@ -10,7 +10,7 @@ from typing import Optional
 
 from raft_threads.server.client.leader_requests import LONGEST_ATTEMPT_TIMEOUT, Deadline
 from raft_threads.server.client.one_cluster import other_clusters
-from raft_threads.server.client.server_reports import ServerReport, _ask_each, ask_server
+from raft_threads.server.client.server_reports import ServerReport, ask_each, ask_server
 from raft_threads.server.network.addresses import Address, parse_address, parse_cluster
 from raft_threads.server.network.client_messages import MembersReply, MembersRequest, Refusal
 from raft_threads.server.network.connection import CannotConnect, Connect, ConnectionLost
@@ -38,7 +38,7 @@ class ClusterStatus:
         return list(reports.values()), [note for note in notes if note]
 
     def _ask(self, servers: Mapping[str, Address]) -> dict[str, ServerReport]:
-        reports, problems = _ask_each(servers, self._connect, self._step_timeout, self._runtime)
+        reports, problems = ask_each(servers, self._connect, self._step_timeout, self._runtime)
         self._problems.update(problems)
         return reports
 

@@ -37,7 +37,7 @@ from raft_threads.server.network.connection import (
     Patience,
 )
 from raft_threads.server.network.transport import REFUSED_US
-from raft_threads.server.network.wire import Message, _checksum_of
+from raft_threads.server.network.wire import Message, checksum_of
 from raft_threads.server.system.runtime import Runtime
 
 # After how many seconds to try another server: if one does not accept the connection; and if it neither answers nor
@@ -163,12 +163,12 @@ class LeaderRequests:
             )
         except CannotConnect as error:
             raise _NoAnswer(Outcome.NOT_LEADER, str(error), final=isinstance(error, OtherCluster)) from error
-        patience = max(0.01, min(deadline.remaining(), LONGEST_REQUEST_TIMEOUT))
-        silence = patience if repeating is Repeating.WRONG else min(patience, stretch * ATTEMPT_TIMEOUT)
-        request = make(patience)
+        timeout = max(0.01, min(deadline.remaining(), LONGEST_REQUEST_TIMEOUT))
+        silence = timeout if repeating is Repeating.WRONG else min(timeout, stretch * ATTEMPT_TIMEOUT)
+        request = make(timeout)
         # Not a method: with that cycle of references, a client that is dropped would keep its connections open.
         is_working = partial(_is_working, self._connect, self._runtime, address, request)
-        connection.patience = Patience(patience + GRACE, is_working)
+        connection.patience = Patience(timeout + GRACE, is_working)
         try:
             answer = connection.exchange(request, silence + GRACE)
         except ConnectionLost as error:
@@ -223,7 +223,7 @@ def _is_working(connect: Connect, runtime: Runtime, address: Address, request: M
             return connection.exchange(question, max(0.01, deadline.remaining()))
 
     try:
-        answer = ask(ProgressRequest(_checksum_of(request)))
+        answer = ask(ProgressRequest(checksum_of(request)))
         if isinstance(answer, ErrorReply):  # release 0.4.0 rejects the checksum
             answer = ask(ProgressRequest())
     except (CannotConnect, ConnectionLost):

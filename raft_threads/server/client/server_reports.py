@@ -34,10 +34,10 @@ def ask_all_servers(
     cluster: Mapping[str, Address], connect: Connect, timeout: float, runtime: Runtime = Runtime()
 ) -> list[ServerReport]:
     """Return the status of every server in `cluster`. Wait at most `timeout` seconds."""
-    return list(_ask_each(cluster, connect, timeout, runtime)[0].values())
+    return list(ask_each(cluster, connect, timeout, runtime)[0].values())
 
 
-def _ask_each(
+def ask_each(
     cluster: Mapping[str, Address], connect: Connect, timeout: float, runtime: Runtime
 ) -> tuple[dict[str, ServerReport], dict[str, str]]:
     """Return the reports by server, and why a server gave no status although something listens at its address."""

@@ -7,7 +7,7 @@ from contextvars import ContextVar
 from functools import cached_property
 from typing import Callable, Optional
 
-from raft_threads.server.network.wire import Message, _checksum_of
+from raft_threads.server.network.wire import Message, checksum_of
 from raft_threads.server.system.platforms import watch_input
 
 # Each connection has a thread of its own, and so its own value here. It is None where a request came without a socket.
@@ -23,7 +23,7 @@ def has_ended(connection: socket.socket) -> bool:
         return True
 
 
-class _RequestInProgress:
+class RequestInProgress:
     """A request that the server is working on. Few take so long that a client asks for their checksum."""
 
     def __init__(self, request: Message) -> None:
@@ -31,4 +31,4 @@ class _RequestInProgress:
 
     @cached_property
     def checksum(self) -> int:
-        return _checksum_of(self._request)
+        return checksum_of(self._request)

@@ -11,7 +11,7 @@ from typing import Optional
 from weakref import WeakSet
 
 from raft_threads.configuration import MAX_SERVERS
-from raft_threads.server.network.client_presence import _RequestInProgress
+from raft_threads.server.network.client_presence import RequestInProgress
 from raft_threads.server.network.hello import WrongSender
 from raft_threads.server.network.repeated_errors import RepeatedErrors
 from raft_threads.server.network.sockets import hang_up
@@ -43,7 +43,7 @@ class Open:
     is_client: bool = False
     # When the first byte of a client's request came, and that request once it has arrived.
     working_since: float = math.inf
-    working_on: Optional[_RequestInProgress] = None
+    working_on: Optional[RequestInProgress] = None
 
     def begin_message(self, timeout: float) -> None:
         """Note that the first byte of a request is there."""
@@ -54,7 +54,7 @@ class Open:
     def end_message(self, request: Message) -> None:
         """Note that `request` has arrived."""
         self.deadline = math.inf
-        self.working_on = _RequestInProgress(request)
+        self.working_on = RequestInProgress(request)
 
     def end_request(self) -> None:
         """Note that the reply was sent."""

@@ -113,8 +113,8 @@ def connect_to_any(places: list[Address], deadline: float) -> socket.socket:
                     except OSError as error:
                         problem = error
                         continue
-                patience = min(head_start, seconds_until(deadline)) if waiting else seconds_until(deadline)
-                for attempt in [key.fileobj for key, _ in attempts.select(patience)]:
+                seconds = min(head_start, seconds_until(deadline)) if waiting else seconds_until(deadline)
+                for attempt in [key.fileobj for key, _ in attempts.select(seconds)]:
                     assert isinstance(attempt, socket.socket)
                     attempts.unregister(attempt)
                     code = attempt.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)

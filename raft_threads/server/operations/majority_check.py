@@ -11,13 +11,12 @@ from typing import Callable, Optional
 from raft_threads import membership, reads
 from raft_threads.configuration import Configuration, Member, Members
 from raft_threads.messages import AppendEntries
-from raft_threads.server import _callers
 from raft_threads.server.monitor import Monitor
 from raft_threads.server.peer_thread import bare_heartbeat
 from raft_threads.state import Role, State
 
 # For how many seconds a server may be silent before it counts as down.
-PATIENCE = 2.0
+ROLL_CALL_TIMEOUT = 2.0
 # Sends a heartbeat to a server at a new address, and returns whether the server accepts it within some seconds. A node
 # has none if its transport finds servers by their ids alone.
 Probe = Callable[[Member, AppendEntries, float], bool]
@@ -40,7 +39,7 @@ def roll_call(monitor: Monitor, is_enough: Callable[[set[str]], bool], deadline:
     def is_over() -> bool:
         return state.role is not Role.LEADER or is_enough(answering())
 
-    _callers.wait_until(monitor, is_over, min(deadline, monitor.now() + PATIENCE))
+    monitor.wait_until(is_over, min(deadline, monitor.now() + ROLL_CALL_TIMEOUT))
     return answering()
 
 
@@ -65,7 +64,7 @@ class MajorityCheck:
         # Leave half of the time to the roll call and the change. A probe may wait at two addresses.
         for_all_probes = (self._deadline - monitor.now()) / 2
         for member, heartbeat in heartbeats.items():
-            timeout = min(PATIENCE, for_all_probes / len(heartbeats)) / 2
+            timeout = min(ROLL_CALL_TIMEOUT, for_all_probes / len(heartbeats)) / 2
             self._found[member] = self._probe(member, heartbeat, timeout)
 
     def objection(self, have_caught_up: bool) -> Optional[str]:

@@ -1,29 +1,18 @@
-"""Operators' requests (§6, §7; Diss. §3.10): a membership change, a leadership transfer, a snapshot.
-
-Each public function takes the lock, calls the rule that begins the operation, and waits for its end. Call them without
-the lock. `Node` documents what they return and raise.
-"""
+"""An operator changes the members (§6). `membership.py` has the rules, and `Monitor.follow_members` continues it."""
 
 from __future__ import annotations
 
-from collections.abc import Collection
 from typing import Callable, Optional
 
-from raft_threads import compaction, extensions, membership, reads
+from raft_threads import membership
 from raft_threads.configuration import Configuration, Members
-from raft_threads.extensions import TransferRefused
-from raft_threads.log import SnapshotMetadata
 from raft_threads.membership import ChangeRefused
-from raft_threads.server import _callers
-from raft_threads.server._futile_waits import is_left_out
-from raft_threads.server.events.events import TransferBegan, TransferGivenUp
 from raft_threads.server.monitor import Monitor
 from raft_threads.server.network.client_messages import NotExecuted, OutcomeUnknown
 from raft_threads.server.network.transport import REFUSED_US
-from raft_threads.server.operations.majority_check import MajorityCheck, Probe, roll_call
+from raft_threads.server.operations.majority_check import MajorityCheck, Probe
 from raft_threads.server.operations.member_lists import CHANGE_UNDER_WAY
 from raft_threads.server.peers import give_up_change
-from raft_threads.server.safeguards.failures import outcome_of_stop
 from raft_threads.server.waiting_clients import WakeUp
 from raft_threads.state import Role, State
 
@@ -31,8 +20,6 @@ from raft_threads.state import Role, State
 PATIENCE_WITH_LEARNERS = 5.0
 # How often to check whether the operator still waits for a membership change (seconds).
 CHECK_CLIENT_EVERY = 0.2
-
-# A membership change (§6)
 
 
 def change_members(
@@ -73,8 +60,8 @@ def _wait_for_first_commit(monitor: Monitor, deadline: float) -> None:
         has_committed = state.log.term_at(state.commit_index) == state.current_term
         return has_committed or membership.latest_configuration_is_committed(state) or state.role is not Role.LEADER
 
-    _callers.refuse_unless_leader(monitor)
-    if not _callers.wait_until(monitor, knows, deadline) and not monitor.stopping:
+    monitor.refuse_unless_leader()
+    if not monitor.wait_until(knows, deadline) and not monitor.stopping:
         raise NotExecuted("the cluster has not changed: no majority has stored the new leader's first entry yet")
 
 
@@ -89,10 +76,10 @@ def _begin_change(
     if check is not None:
         check.probe_new_addresses()
     with monitor.lock:
-        _callers.refuse_unless_leader(monitor)
+        monitor.refuse_unless_leader()
         if check is not None:
             objection = check.objection(have_caught_up=False)
-            _callers.refuse_unless_leader(monitor)  # the roll call has released the lock
+            monitor.refuse_unless_leader()  # the roll call has released the lock
             if objection is not None:
                 raise NotExecuted(objection)
         if based_on not in (None, monitor.state.configuration):
@@ -132,7 +119,7 @@ def _wait_for_learners(
     monitor: Monitor, change: WakeUp, deadline: float, client_has_left: Optional[Callable[[], bool]]
 ) -> None:
     """Wait until the new servers have caught up. Give up the change if they don't."""
-    patience_ends = monitor.now() + PATIENCE_WITH_LEARNERS
+    rejection_counts_at = monitor.now() + PATIENCE_WITH_LEARNERS
 
     def is_over() -> bool:
         return monitor.waiting.change is not change or not _lagging(monitor.state)
@@ -140,10 +127,10 @@ def _wait_for_learners(
     while True:
         has_left = client_has_left is not None and client_has_left()
         with monitor.lock:
-            if _callers.wait_until(monitor, is_over, min(deadline, monitor.now() + CHECK_CLIENT_EVERY)):
+            if monitor.wait_until(is_over, min(deadline, monitor.now() + CHECK_CLIENT_EVERY)):
                 return
             lacking = _what_learners_lack(monitor)
-            is_rejected = REFUSED_US in lacking and monitor.now() >= patience_ends
+            is_rejected = REFUSED_US in lacking and monitor.now() >= rejection_counts_at
             if is_rejected or monitor.now() >= deadline:
                 give_up_change(monitor, f"the cluster has not changed: {lacking}")
             elif has_left:
@@ -183,103 +170,3 @@ def _stop_waiting_for(monitor: Monitor, change: WakeUp) -> None:
         if monitor.state.catch_up is not None:
             give_up_change(monitor, "the cluster has not changed: the request was interrupted")
         monitor.waiting.change = None
-
-
-# A transfer of leadership (Diss. §3.10)
-
-
-def transfer_leadership(monitor: Monitor, target: Optional[str], timeout: float) -> str:
-    """Hand leadership over (Diss. §3.10)."""
-    state, deadline = monitor.state, monitor.now() + timeout
-    with monitor.lock:
-        _callers.refuse_unless_leader(monitor)
-        term = state.current_term
-        chosen = _hand_over(monitor, target or _best_follower_that_answers(monitor, deadline), deadline)
-        if monitor.stopping:
-            raise outcome_of_stop(monitor.waiting.why_stopped)
-        if state.role is Role.LEADER and state.current_term == term:
-            raise _failed_transfer(monitor, chosen)
-    leader = wait_for_next_leader(monitor, deadline)
-    if leader is None:
-        raise OutcomeUnknown(f"this server has stepped down for {chosen}, but knows of no new leader yet; see `status`")
-    if leader == state.id or target not in (None, leader):
-        raise NotExecuted(f"{chosen} did not take over; the leader is now {leader}")
-    return leader
-
-
-def _best_follower_that_answers(monitor: Monitor, deadline: float) -> Optional[str]:
-    """Return the most up-to-date follower that is running, or None. Call this with the lock held."""
-    state = monitor.state
-
-    def best_except(down: Collection[str]) -> Optional[str]:
-        followers = [server for server in state.configuration.servers if server != state.id and server not in down]
-        return max(followers, key=lambda server: state.match_index[server], default=None)
-
-    answering = roll_call(monitor, lambda answering: best_except(monitor.unreachable) in {None, *answering}, deadline)
-    _callers.refuse_unless_leader(monitor)
-    return best_except(set(state.configuration.servers) - answering)
-
-
-def _hand_over(monitor: Monitor, target: Optional[str], deadline: float) -> str:
-    """Accept no commands until the target has taken over. Return the target. Call this with the lock held.
-
-    The target has an election timeout to answer a heartbeat, and then another one to take over.
-    """
-    state = monitor.state
-    try:
-        chosen = extensions.begin_transfer(state, target)
-    except TransferRefused as refusal:
-        raise NotExecuted(str(refusal)) from refusal
-
-    def is_over() -> bool:
-        return state.extensions.transfer_target != chosen  # we have stepped down, or the target was removed
-
-    def wait_for(holds: Callable[[], bool]) -> bool:
-        return _callers.wait_until(monitor, holds, min(deadline, monitor.now() + monitor.timing.election_timeout_max))
-
-    try:
-        reads.begin_read(state)  # a round of heartbeats: only a target that answers it gets TimeoutNow
-        monitor.waiting.timeout_now_was_sent = False
-        monitor.react(TransferBegan, target=chosen)
-        if wait_for(lambda: is_over() or not reads.owes_heartbeat(state, chosen)):
-            wait_for(is_over)
-    finally:  # also after Ctrl-C, or this leader would never accept a command again
-        if not is_over() and not monitor.stopping:
-            extensions.give_up_transfer(state)
-            monitor.react(TransferGivenUp, target=chosen)
-    return chosen
-
-
-def _failed_transfer(monitor: Monitor, target: str) -> Exception:
-    """Return the error for a transfer after which this server still leads. Call this with the lock held."""
-    failed = f"{target} did not take over in time; this server remains the leader"
-    if monitor.waiting.timeout_now_was_sent:
-        return OutcomeUnknown(f"{failed} for now, but it has asked {target} to start an election; see `status`")
-    return NotExecuted(f"{failed}, and {target} does not answer" if target in monitor.unreachable else failed)
-
-
-def wait_for_next_leader(monitor: Monitor, deadline: float) -> Optional[str]:
-    """Return the leader as soon as one is known. Return None at the `deadline`, or if we will hear of none."""
-    state = monitor.state
-    with monitor.lock:
-        _callers.wait_until(monitor, lambda: state.leader_id is not None or is_left_out(state), deadline)
-        return state.leader_id
-
-
-# A snapshot (§7)
-
-
-def take_snapshot(monitor: Monitor, timeout: float) -> SnapshotMetadata:
-    """Compact the log up to the last applied entry. A leader's snapshot that arrives in the meantime counts, too."""
-    deadline = monitor.now() + timeout
-    with monitor.lock:
-        log = monitor.state.log
-        if monitor.stopping or not compaction.has_something_to_compact(monitor.state):
-            return log.start
-        index = monitor.waiting.snapshot_index = monitor.state.last_applied
-        monitor.react()
-        if _callers.wait_until(monitor, lambda: log.saved_start_index >= index, deadline):
-            return log.start
-        if monitor.stopping:
-            raise outcome_of_stop(monitor.waiting.why_stopped)
-    raise OutcomeUnknown(f"the snapshot was not complete within {timeout:g} s; it may still succeed")

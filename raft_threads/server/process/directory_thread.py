@@ -32,7 +32,7 @@ class DirectoryThread(Worker):
         with self._disk:  # so that the server itself renames nothing in the meantime
             try:
                 with self._monitor.unlocked:
-                    self._storage._check_that_files_exist()
+                    self._storage.check_that_files_exist()
                 self._files_were_there = True
             except StorageError:
                 if not self._files_were_there:

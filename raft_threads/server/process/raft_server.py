@@ -41,7 +41,7 @@ from raft_threads.timing import Timing
 
 _Server = TypeVar("_Server", bound="RaftServer")
 # After how many seconds `stop` checks whether the server is in turn waiting for its caller.
-_SHORT_PATIENCE = 1.0
+_DEADLOCK_CHECK_AFTER = 1.0
 
 
 class RaftServer:
@@ -101,7 +101,7 @@ class RaftServer:
             )
             opened.callback(transport.close)
             self.listens_at = transport.listens_at
-            self._port_has_thread = transport._has_thread
+            self._port_has_thread = transport.has_thread
             wrapped = wrap_transport(transport)
             # We can't know how another transport finds its peers, so we try new addresses only for our own.
             probe = AddressProbe(cluster, addresses, identity, key).accepts if wrapped is transport else None
@@ -115,7 +115,7 @@ class RaftServer:
                 options=options,
                 runtime=runtime,
                 observers=observers,
-                _probe=probe,
+                probe=probe,
             )
             self._directory_thread = DirectoryThread(self.node.monitor, self.node.disk, storage)
             self._clients = ClientService(self.node, addresses, transport.peers)
@@ -180,7 +180,7 @@ class RaftServer:
         """Tell the observers in this thread. If it is in the middle of logging, no other thread could log for them."""
         monitor = self.node.monitor
         try:
-            if monitor.lock.acquire(timeout=_SHORT_PATIENCE):
+            if monitor.lock.acquire(timeout=_DEADLOCK_CHECK_AFTER):
                 monitor.begin_stopping(None)
         finally:
             if is_held(monitor.stopping_began):  # Ctrl-C may come before `acquire` returns
@@ -206,7 +206,7 @@ class RaftServer:
         except RuntimeError:  # the system has no thread left, or Python is ending
             self._stop_without_a_thread(may_wait)
             return
-        while may_wait and not has_ended.wait(LONGEST_WAIT or _SHORT_PATIENCE):
+        while may_wait and not has_ended.wait(LONGEST_WAIT or _DEADLOCK_CHECK_AFTER):
             may_wait = not _may_be_waited_for()
         if may_wait and errors:
             raise errors[0]

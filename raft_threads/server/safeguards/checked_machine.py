@@ -17,7 +17,7 @@ from typing import Any, Callable, Optional
 from raft_threads.entry_format import BadLine
 from raft_threads.server.network.client_messages import MACHINE_FAILED, QueryFailed
 from raft_threads.server.storage.interface import StorageError
-from raft_threads.server.system.runtime import Runtime, _has_left_the_debugger
+from raft_threads.server.system.runtime import Runtime, has_left_the_debugger
 from raft_threads.state_machine import LazyRecords, StateMachine
 
 # Programs configure their logging by this name.
@@ -121,7 +121,7 @@ class CheckedMachine:
         missing = " or ".join(name for name in METHODS[2:] if name in self._missing)
         return [f"{self._class} has no {missing}, so this server will stop when a snapshot needs it"] if missing else []
 
-    def _can_replace_the_log(self, server: str) -> bool:
+    def can_replace_the_log(self, server: str) -> bool:
         """Return whether a snapshot would bring the state back. If not, warn once.
 
         A program with a small log never needed snapshots, so its methods for them may be missing, or be stubs.
@@ -259,7 +259,7 @@ class CheckedMachine:
 
     def _raised(self, method: str, error: BaseException) -> str:
         """Return what `method` raised, and at which line of the method's own file."""
-        if _has_left_the_debugger(error):  # that is no mistake of the method
+        if has_left_the_debugger(error):  # that is no mistake of the method
             raise BdbQuit from None
         frames = [frame for frame in traceback.extract_tb(error.__traceback__) if frame.filename != __file__]
         own = [frame for frame in frames if frame.filename == frames[0].filename]

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
-from raft_threads.messages import AppendEntries, AppendEntriesReply, Reply, Request
-from raft_threads.replication import answers_our_leadership
-from raft_threads.state import State
+from raft_threads.entry_format import BadLine
+from raft_threads.messages import AppendEntries, AppendEntriesReply, InstallSnapshot, Reply, Request
+from raft_threads.replication import answers_our_leadership, first_conflict
+from raft_threads.server.network.transport import RequestRefused
+from raft_threads.server.storage.snapshot_format import read_metadata
+from raft_threads.state import Role, State
 
 # A message whose term is this far beyond ours is refused: elections would need years to get there. A server that
 # adopted the highest possible term could never start another election.
@@ -17,6 +20,44 @@ class SafetyViolation(Exception):
     Possible causes are two clusters with the same name, a data directory restored from an old backup, or a bug. The
     rules don't act on such a message, so that the damage does not spread.
     """
+
+
+def refuse_the_impossible(state: State, request: Request) -> None:
+    """Raise SafetyViolation for a request that no server of our cluster can send (Fig. 3).
+
+    Its term is impossible, or there would be two leaders in our term, or it would replace committed entries.
+    """
+    if request.term > state.current_term + MOST_TERMS_AHEAD:
+        raise SafetyViolation(f"term {request.term} is impossibly far ahead of ours, {state.current_term}")
+    conflict = 0
+    if isinstance(request, AppendEntries):
+        if request.prev_log_index < state.commit_index and request.term >= state.current_term:
+            conflict = first_conflict(state.log, request.entries)
+    elif isinstance(request, InstallSnapshot):
+        if state.log.term_at(request.last_included_index) not in (None, request.last_included_term):
+            conflict = request.last_included_index
+    else:
+        return
+    if request.term == state.current_term and state.role is Role.LEADER:
+        raise SafetyViolation(f"Election Safety: {request.leader_id} claims to lead our term {request.term}")
+    if 0 < conflict <= state.commit_index:
+        raise SafetyViolation(f"Leader Completeness: {request.leader_id} would replace our committed entry {conflict}")
+
+
+def refuse_wrong_header(request: InstallSnapshot) -> None:
+    """Raise RequestRefused if the snapshot's first chunk has other metadata than the request."""
+    header, newline, _ = request.data.partition(b"\n")
+    if request.offset != 0 or not newline:
+        return
+    try:
+        metadata = read_metadata(header + newline)
+    except BadLine as error:
+        raise RequestRefused(f"the snapshot's first line is invalid: {error}") from error
+    if (metadata.last_included_index, metadata.last_included_term) != (
+        request.last_included_index,
+        request.last_included_term,
+    ):
+        raise RequestRefused(f"the snapshot ends with entry {metadata.last_included_index}, unlike the request")
 
 
 def has_lost_entries(state: State, peer: str, request: Request, reply: Reply) -> bool:

@@ -49,7 +49,7 @@ class DirectoryLock:
         """Those that hold the locks."""
         return list(self._descriptors)
 
-    def _is_on(self, directory: os.stat_result) -> bool:
+    def is_on(self, directory: os.stat_result) -> bool:
         """Return whether this is the directory that we have locked. Windows lets no program delete that one."""
         return not OPENS_DIRECTORIES or os.path.samestat(directory, os.fstat(self._descriptors[0]))
 

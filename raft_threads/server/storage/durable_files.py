@@ -101,7 +101,7 @@ class Directory:
             raise StorageError(f"{path} is not a regular file; use another --data-dir")
         return path.exists()
 
-    def _check_that_files_exist(self, names: Iterable[str]) -> None:
+    def check_that_files_exist(self, names: Iterable[str]) -> None:
         """Raise StorageError if the directory or one of `names` is gone, or if an open file was replaced."""
         for path in (self.path, *(self.path / name for name in names)):
             try:
@@ -110,7 +110,7 @@ class Directory:
                 raise StorageError(f"{path} {_GONE}") from error
             except OSError:  # it may still be there, and a write will tell
                 continue
-            if path == self.path and self._lock is not None and not self._lock._is_on(found):
+            if path == self.path and self._lock is not None and not self._lock.is_on(found):
                 raise StorageError(f"{path} {_GONE}")
         for descriptor, (name, _) in self._descriptors.copy().items():
             if self._was_replaced(descriptor):

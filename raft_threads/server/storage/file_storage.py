@@ -173,9 +173,9 @@ class FileStorage:
         self._snapshots.close()
         self._directory.release()
 
-    def _check_that_files_exist(self) -> None:
+    def check_that_files_exist(self) -> None:
         """Raise StorageError if the directory or a file in it was deleted or replaced."""
-        self._directory._check_that_files_exist(("server", "term_and_vote", "log"))
+        self._directory.check_that_files_exist(("server", "term_and_vote", "log"))
 
     def _durably(self, write: Callable[[], _Result]) -> _Result:
         if self._failed is not None:

@@ -28,19 +28,19 @@ class Runtime:
     random: Any = random
 
 
-def _python_is_ending(error: BaseException) -> bool:
+def python_is_ending(error: BaseException) -> bool:
     """Return whether a thread could not start because the main thread has ended, as on Python 3.12.0 to 3.12.2."""
     return isinstance(error, RuntimeError) and "interpreter shutdown" in str(error)
 
 
-def _has_left_the_debugger(error: BaseException) -> bool:
+def has_left_the_debugger(error: BaseException) -> bool:
     """Return whether `error` comes from typing `q` at a breakpoint. From Python 3.14 on, pdb calls `sys.exit` then."""
     if isinstance(error, SystemExit):
         return any(frame.f_code.co_name == "do_quit" for frame, _ in traceback.walk_tb(error.__traceback__))
     return isinstance(error, BdbQuit)
 
 
-class _NoThreadLeft(BaseException):
+class NoThreadLeft(BaseException):
     """A simulation could not start a thread. It is no Exception, so that no run takes it for a fault of a server."""
 
     def __str__(self) -> str:

@@ -127,7 +127,7 @@ def test_a_program_that_indexes_an_array_by_the_servers_number_is_told_the_optio
 def test_after_clients_were_served_only_the_name_n0_points_to_that_option(
     tmp_path: Path, lookup: str, helps: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(steps.Steps, "_patience", lambda self: 2.0)
+    monkeypatch.setattr(steps.Steps, "_progress_timeout", lambda self: 2.0)
     fails_late = {"self.current_term += 1": f"self.current_term += 1 if self.commit_index < 3 else {lookup}"}
     said = check_virtually(Variant(fails_late), tmp_path, "--time=0.6")
     assert "Error: " in said.out + said.err and ("--from-n0" in said.out + said.err) == helps, said
@@ -140,7 +140,7 @@ def test_an_exception_is_shown_even_if_nothing_is_wrong(tmp_path: Path) -> None:
 
 
 def test_a_program_that_offers_no_cas_is_not_called_sound(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(steps.Steps, "_patience", lambda self: 2.0)
+    monkeypatch.setattr(steps.Steps, "_progress_timeout", lambda self: 2.0)
     no_cas = {'elif self.role == "leader":': 'elif self.role == "leader" and body["type"] != "cas":', **NO_STATES}
     said = check_virtually(Variant(no_cas), tmp_path)
     assert said.code == 2 and "clients can write and read, but no cas succeeds" in said.err
@@ -307,7 +307,7 @@ def test_a_program_that_never_answers_init_is_told_to_flush(say: Say, monkeypatc
 
 
 def test_a_program_that_serves_no_client_is_not_called_sound(say: Say, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(steps, "PATIENCE", 0.1)
+    monkeypatch.setattr(steps, "PROGRESS_TIMEOUT", 0.1)
     said = say(
         "check-raft", sys.executable, "-S", "-c", f"{BEGINS}send('c0', 'init_ok', in_reply_to=1); sys.stdin.read()"
     )

@@ -19,7 +19,7 @@ LATE_IN_A_RUN = "an old leader restarts the timer"
 
 @pytest.fixture(autouse=True)
 def little_patience(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(Steps, "_patience", lambda self: 4.0)
+    monkeypatch.setattr(Steps, "_progress_timeout", lambda self: 4.0)
 
 
 def explanation(variant: Variant, folder: Path) -> str:
@@ -97,7 +97,7 @@ def test_leaders_that_do_not_last_are_not_blamed_for_the_few_rejections_that_the
 def test_a_leader_that_moves_next_index_back_slowly_gets_the_time_that_it_needs(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(Steps, "_patience", lambda self: 2.0)
+    monkeypatch.setattr(Steps, "_progress_timeout", lambda self: 2.0)
     slowly = {"= matches + 1": "= matches + 1 if success else self.next_index[sender] - (random.random() < 0.15)"}
     said = check_virtually(without_states(Variant(slowly)), tmp_path, "--time=1")
     assert said.code == 0 and "a follower is still catching up" in said.out, said

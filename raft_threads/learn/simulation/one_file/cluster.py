@@ -15,7 +15,7 @@ from raft_threads.learn.simulation.debuggers import debugger_behind
 from raft_threads.learn.simulation.one_file import explain, stalls, watched
 from raft_threads.learn.simulation.one_file import records as kind
 from raft_threads.learn.simulation.one_file.explain import Mistake
-from raft_threads.learn.simulation.one_file.files import Disk, _real_file_in
+from raft_threads.learn.simulation.one_file.files import Disk, real_file_in
 from raft_threads.learn.simulation.one_file.imports import Program
 from raft_threads.learn.simulation.one_file.records import Process, ServerThread
 from raft_threads.learn.simulation.one_file.sockets import wake_receivers
@@ -29,7 +29,7 @@ from raft_threads.state import State
 # How often we look at the cluster, and how long a true predicate may go without a notification.
 TICK_NS, OVERSLEPT_NS = 10 * MILLISECOND, 30 * MILLISECOND
 # How many election timeouts the servers get to commit a command.
-PATIENCE = 15
+TIMEOUTS_FOR_PROGRESS = 15
 # From which election timeout on, in seconds, we look at the cluster less often.
 _LONG_TIMEOUT = 5
 _NEEDS = "and talk over plain TCP; `check-raft` tests any other Raft"
@@ -70,7 +70,7 @@ class Cluster(World):
 
     def start(self, name: str, main: Optional[Callable[[Any], None]] = None) -> None:
         """Execute the file in a new process, and make its server; or else call `main` with the module."""
-        beside = partial(_real_file_in, os.path.dirname(self.program.path))
+        beside = partial(real_file_in, os.path.dirname(self.program.path))
         disk = self.disks[name] = self.disks.get(name) or Disk(f"{self.folder}/{len(self.disks)}", beside)
         process = self.running[name] = Process(name, self.dice(f"{name} at {self.scheduler.now_ns}"), disk)
 
@@ -118,7 +118,7 @@ class Cluster(World):
             if process.server.put(command):
                 self.end_step()
                 self.acknowledged += 1
-                if not self.states.is_committed(command) and (mistake := explain._not_committed(command, process)):
+                if not self.states.is_committed(command) and (mistake := explain.not_committed(command, process)):
                     self.note(kind.DONE, "put returns True")
                     self.blame(mistake, thread.began)
 
@@ -168,13 +168,13 @@ class Cluster(World):
 
     def must(self, holds: Callable[[], Any], problem: str) -> None:
         """Fail with who waits for whom, unless `holds()` soon."""
-        if not self.run_until(holds, self._patience()):
-            self.fail(self.hang(problem.format(f"{round(self._patience(), 1):g} s")))
+        if not self.run_until(holds, self.progress_timeout()):
+            self.fail(self.hang(problem.format(f"{round(self.progress_timeout(), 1):g} s")))
 
     def hang(self, sentence: str) -> Mistake:
         """Explain why the cluster is stuck."""
         away = self.partitioned | (set(self.servers) - self.running.keys())
-        mistake = stalls.hang(self.running.values(), away, sentence, self._recent())
+        mistake = stalls.hang(self.running.values(), away, sentence, self.recent())
         if mistake.steps:
             return mistake
         best = max((now for now in self.states.latest.values() if now.server not in away), key=rank)
@@ -188,11 +188,11 @@ class Cluster(World):
         threads = stalls.doings(self.running[best.server])
         return Mistake(f"{sentence} {why}, and this is what its threads are doing.", threads)
 
-    def _patience(self) -> float:
-        return PATIENCE * self.timeout
+    def progress_timeout(self) -> float:
+        return TIMEOUTS_FOR_PROGRESS * self.timeout
 
-    def _recent(self) -> stalls.Recent:
-        return stalls.Recent(self.scheduler.now_ns - round(self._patience() / 2 * SECOND), self.calls)
+    def recent(self) -> stalls.Recent:
+        return stalls.Recent(self.scheduler.now_ns - round(self.progress_timeout() / 2 * SECOND), self.calls)
 
     def must_commit(self, when: str) -> None:
         """Fail unless clients get answers."""

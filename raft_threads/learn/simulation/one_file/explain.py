@@ -9,7 +9,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple, Optional
 
-from raft_threads.cli.commands import _sentence_of_rule
+from raft_threads.cli.commands import sentence_of_rule
 from raft_threads.learn.simulation.one_file import records as kind
 from raft_threads.learn.simulation.one_file.picture import LANE, Picture, Row
 from raft_threads.learn.simulation.one_file.records import Process, ServerThread, Step
@@ -18,7 +18,7 @@ from raft_threads.learn.simulation.scheduler import Task
 from raft_threads.server.system.streams import printable
 
 WAITS = (kind.WAIT, kind.BLOCK, kind.SLEEP, kind.CALL)
-_UNSEEN = (kind.READ, kind._REQUEST, kind.NOTIFY)
+_UNSEEN = (kind.READ, kind.REQUEST, kind.NOTIFY)
 # The fields whose change explains the most come first.
 OF_THE_TERM = ("role", "current_term")
 FIELDS = (*OF_THE_TERM, "voted_for", "log", "commit_index")
@@ -57,7 +57,7 @@ class Mistake(NamedTuple):
 
 
 def _read_again(rule: str) -> str:
-    says = SAYS.get(rule) or _sentence_of_rule(rule)
+    says = SAYS.get(rule) or sentence_of_rule(rule)
     return f"Read again: {rule}, {says[0].lower()}{says[1:]}"
 
 
@@ -234,7 +234,7 @@ def _own_steps_to_show(steps: Sequence[Step], found: Collision) -> list[int]:
     waiting = [found.gap[each] for each in (kind.CALL, kind.SLEEP) if each in found.gap]
     # A request that is made after the reply has come is not the one that the reply answers.
     after_change = [at for at in range(found.change, found.acts[-1]) if steps[at].thread is steps[found.read].thread]
-    requests = _of_kind(steps, after_change, kind._REQUEST)[-1:]
+    requests = _of_kind(steps, after_change, kind.REQUEST)[-1:]
     return [found.read, *locking, *waiting, *found.retake, *requests, *found.acts]
 
 
@@ -278,7 +278,7 @@ def race(other: ServerThread, write: Step) -> list[Step]:
     return [*takes[-1:], [step for step in theirs if step.kind == kind.WRITE][-1], write]
 
 
-def _without_the_lock(earlier: Step, later: Step) -> Mistake:
+def without_the_lock(earlier: Step, later: Step) -> Mistake:
     """Return two changes of the state by different threads, for which they hold no lock in common."""
     careless, careful = (earlier, later) if later.locks else (later, earlier)
     steps = careful.thread.process.steps
@@ -289,7 +289,7 @@ def _without_the_lock(earlier: Step, later: Step) -> Mistake:
     return Mistake(f"{sentence} {why}", [*takes[-1:], careful, careless], ["T1"])
 
 
-def _not_committed(command: str, process: Process) -> Optional[Mistake]:
+def not_committed(command: str, process: Process) -> Optional[Mistake]:
     """Return that `put` has returned True too early, or for an entry that is gone.
 
     Return None if another thread has just committed it. The checker judges that commit when that thread is done.
@@ -351,12 +351,12 @@ def lost_wake_up(thread: ServerThread, what: str = "sleeps on, although what it 
         changes = [at for at in changes if steps[at].field in OF_THE_TERM][:1] or changes
     theirs = section(steps, changes[-1]) if changes else []
     shown = [steps[at] for at in own]
-    shown += [steps[at] for at in theirs if steps[at].kind not in (kind.READ, kind._REQUEST, kind.BLOCK, kind.WAIT)]
+    shown += [steps[at] for at in theirs if steps[at].kind not in (kind.READ, kind.REQUEST, kind.BLOCK, kind.WAIT)]
     shown += [steps[at]._replace(lines=()) for at in _of_kind(steps, theirs, kind.WAIT)]
     return Mistake(f"{thread.name} {what}: no thread has woken it.", shown, ["T6"])
 
 
-def _wrong_change_of_role(thread: ServerThread, before: str, after: str) -> Mistake:
+def wrong_change_of_role(thread: ServerThread, before: str, after: str) -> Mistake:
     """Return a change of role that Fig. 4 doesn't have. Either the thread never checked the role, or too early."""
     mistake = Mistake(f"{thread.process.name} goes from {before} to {after}, but Figure 4 has no such arrow.")
     steps, since = thread.process.steps, [0, 0, *takes_of(thread)][-2]

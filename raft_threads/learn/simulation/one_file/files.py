@@ -36,12 +36,12 @@ class Disk:
         self._files: list[Any] = []
         self.descriptors: set[int] = set()
         # To explain a loss, by inode: where a file was last opened, and its size at the last `fsync` with that step.
-        self._opened: dict[int, Step] = {}
+        self.opened_at: dict[int, Step] = {}
         self._last_sync: dict[int, tuple[int, Step]] = {}
         # By inode: why the last crash took back what the server had not even begun to sync, and the step to blame.
-        self._neglects: dict[int, Optional[tuple[str, Step]]] = {}
+        self.neglects: dict[int, Optional[tuple[str, Step]]] = {}
         # The files that were opened for reading since the last crash. One that is only written is a log for people.
-        self._read: list[int] = []
+        self.files_read: list[int] = []
 
     def inside(self, path: Any) -> Any:
         """Return where `path` is on this disk. Folders that exist on the real disk exist here too, but are empty."""
@@ -62,10 +62,10 @@ class Disk:
         pathlib.Path(inside).write_bytes(content)
         self._synced[os.stat(inside).st_ino] = content
 
-    def _contains(self, path: str) -> bool:
+    def contains(self, path: str) -> bool:
         return os.path.abspath(path).startswith(self._root)
 
-    def _as_named_by_the_server(self, text: str) -> str:
+    def as_named_by_the_server(self, text: str) -> str:
         """Return `text`, such as an error, with the paths on this disk as the server has written them."""
         for path, inside in self._paths.items():
             text = text.replace(repr(inside), repr(os.fsdecode(path)))
@@ -81,9 +81,9 @@ class Disk:
         inode = os.fstat(file.fileno()).st_ino
         if is_new:  # it may have the inode of a deleted file
             self._synced.pop(inode, None)
-        self._opened[inode] = _step("opens the file")
+        self.opened_at[inode] = _step("opens the file")
         if file.readable():
-            self._read.append(inode)
+            self.files_read.append(inode)
         return file
 
     def open_descriptor(self, path: Any, flags: int, mode: int = 0o777) -> int:
@@ -92,7 +92,7 @@ class Disk:
         descriptor = os.open(self.inside(path), flags, mode)
         self.descriptors.add(descriptor)
         if not flags & os.O_WRONLY:
-            self._read.append(os.fstat(descriptor).st_ino)
+            self.files_read.append(os.fstat(descriptor).st_ino)
         if is_new or flags & SYNCED_WRITES:
             self._synced[os.fstat(descriptor).st_ino] = None if flags & SYNCED_WRITES else b""
         return descriptor
@@ -120,10 +120,10 @@ class Disk:
         while self._files or self.descriptors:
             with suppress(OSError):
                 self._files.pop().close() if self._files else os.close(self.descriptors.pop())
-        self._neglects, self._read = {}, []
+        self.neglects, self.files_read = {}, []
         for inode, path in self._by_inode().items():
             if self._synced.get(inode, b"") is not None:
-                self._neglects[inode] = self._neglect_of(inode, path.stat().st_size)
+                self.neglects[inode] = self._neglect_of(inode, path.stat().st_size)
                 path.write_bytes(self._synced.get(inode, b""))
 
     def _neglect_of(self, inode: int, size: int) -> Optional[tuple[str, Step]]:
@@ -132,14 +132,14 @@ class Disk:
             return (
                 ("It wrote more than this `fsync` found. Does `flush` come first?", sync) if size > size_then else None
             )
-        if inode in self._opened and size > len(self._synced.get(inode, b"")):
-            return "It never called `os.fsync` for this file, so the crash took back what it wrote.", self._opened[
+        if inode in self.opened_at and size > len(self._synced.get(inode, b"")):
+            return "It never called `os.fsync` for this file, so the crash took back what it wrote.", self.opened_at[
                 inode
             ]
         return None
 
 
-def _real_file_in(folder: str, path: str) -> Optional[str]:
+def real_file_in(folder: str, path: str) -> Optional[str]:
     """Return the real file in the server's `folder` that `path` means, such as its settings; None if there is none.
 
     A file with a server's name or a number in its path may be the state of a real run, and stays hidden, unless the

@@ -102,7 +102,7 @@ class Program:
         process.is_loading = False
         return module
 
-    def _code_of(self, path: str) -> Any:
+    def code_of(self, path: str) -> Any:
         self._code[path] = self._code.get(path) or self._compiled(path)
         return self._code[path]
 
@@ -130,7 +130,7 @@ class _Importer:
             if package == "logging":
                 exec(SourceFileLoader(name, path).get_code(name) or "", vars(module))
             elif not os.path.isdir(path):
-                exec(self._program._code_of(path), vars(module))
+                exec(self._program.code_of(path), vars(module))
             sys.modules[known_as] = _OfTheRunningServer(known_as)
         return self._modules[known_as]  # type: ignore[no-any-return]
 
@@ -289,7 +289,7 @@ def stand_ins() -> dict[str, Any]:
     simulated = new_module("threading", names)
     for name in ("Semaphore", "BoundedSemaphore"):
         setattr(simulated, name, type(name, (threads.AsLock, getattr(simulated, name)), {}))
-    vars(simulated)["Timer"] = type("Timer", (threads._AsTimer, simulated.Timer), {})
+    vars(simulated)["Timer"] = type("Timer", (threads.AsTimer, simulated.Timer), {})
 
     clocks = {"monotonic": threads.monotonic, "perf_counter": threads.monotonic}
     clocks["time"] = lambda: EPOCH + threads.monotonic()

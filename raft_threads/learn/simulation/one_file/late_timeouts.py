@@ -54,10 +54,10 @@ def until_a_candidate_has_won(run: Cluster, place: tuple[Line, ...]) -> None:
 def must_try_again(run: Cluster, candidate: str) -> None:
     """Fail unless a candidate that gets no votes starts another election. Three servers rarely split the vote."""
     term = run.term(candidate)
-    if not run.run_until(lambda: run.term(candidate) > term, run._patience(), puts=False):
+    if not run.run_until(lambda: run.term(candidate) > term, run.progress_timeout(), puts=False):
         others = set(run.servers) - {candidate}
         sentence = f"{candidate} gets no votes, but doesn't try again."
-        run.fail(stalls.hang(run.running.values(), others, sentence, run._recent()))
+        run.fail(stalls.hang(run.running.values(), others, sentence, run.recent()))
 
 
 def wait_for_timeouts(run: Cluster, place: tuple[Line, ...]) -> None:

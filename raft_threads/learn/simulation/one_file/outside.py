@@ -52,5 +52,5 @@ def _harm_to_a_file(event: str, arguments: tuple[Any, ...]) -> Optional[str]:
     if isinstance(arguments[0], int) or (event == "open" and not arguments[2] & _WRITES):
         return None
     path = os.fsdecode(arguments[0])
-    is_harmless = path == os.devnull or World.current.me.process.disk._contains(path)
+    is_harmless = path == os.devnull or World.current.me.process.disk.contains(path)
     return None if is_harmless else f"change the real file {path}"

@@ -11,7 +11,7 @@ from raft_threads.server.system.streams import printable
 
 # The kinds of steps.
 TAKE, RELEASE, READ, WRITE, NOTIFY, DONE = "take", "release", "read", "write", "notify", "done"
-_REQUEST = "request"
+REQUEST = "request"
 # After these, the thread waits: on a condition, for a lock, for a while, or for a peer.
 WAIT, BLOCK, SLEEP, CALL = "wait", "block", "sleep", "call"
 # A line of the server's file: its path, and its number.

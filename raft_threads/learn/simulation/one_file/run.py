@@ -197,9 +197,9 @@ class Run(Cluster):
     def end(self) -> None:
         """Fail if a `put` never returns, or if a rule was broken without harm."""
         puts = list(self.puts)
-        self.run_until(lambda: all(each.task.done for each in puts), self._patience())
+        self.run_until(lambda: all(each.task.done for each in puts), self.progress_timeout())
         # Explain now, while there are still commands that may wake them.
-        stuck = {each: stalls.endless_put(each, self._recent(), self.sources) for each in puts if not each.task.done}
+        stuck = {each: stalls.endless_put(each, self.recent(), self.sources) for each in puts if not each.task.done}
         if not self.run_until(lambda: all(each.task.done for each in stuck), _LONGEST_PUT, puts=False):
             self.fail(next(mistake for each, mistake in stuck.items() if not each.task.done))
         for lock, (process, mistake) in self.suspicions.items():

@@ -21,7 +21,7 @@ from raft_threads.learn.simulation.one_file.records import ServerThread
 from raft_threads.learn.simulation.one_file.world import World
 from raft_threads.learn.simulation.policies import MILLISECOND
 from raft_threads.learn.simulation.scheduler import SECOND
-from raft_threads.server.system.runtime import _has_left_the_debugger
+from raft_threads.server.system.runtime import has_left_the_debugger
 from raft_threads.server.system.streams import printable
 
 
@@ -154,7 +154,7 @@ class AsLock:
         self.release()
 
 
-class _AsTimer:
+class AsTimer:
     """Lets a `Timer` be delayed when it has fired, and `cancel` comes too late."""
 
     def start(self) -> None:
@@ -163,7 +163,7 @@ class _AsTimer:
 
     def run(self: Any) -> None:
         if not self.finished.wait(self.interval):
-            World.current._maybe_delay_timeout(self._started_at)
+            World.current.maybe_delay_timeout(self._started_at)
             self.function(*self.args, **self.kwargs)
         self.finished.set()
 
@@ -277,7 +277,7 @@ class Thread:
         label = printable(self.name).removeprefix(f"{world.me.process.name}/")
         self._started = world.spawn(world.me.process, label, self.run, thread_failed)
         self._started.handle, self.ident = self, self._started.task.number  # type: ignore[assignment]
-        if world.me.name.endswith("/main") and not isinstance(self, _AsTimer):
+        if world.me.name.endswith("/main") and not isinstance(self, AsTimer):
             world.me.process.first_threads.add(self._started.name)
         world.scheduler.point(primitives.START)
 
@@ -326,14 +326,14 @@ def current_thread() -> Any:
 def thread_failed(error: BaseException) -> None:
     """Report the exception that ends a thread. A broken connection may end one, if the server works without it."""
     world, me = World.current, World.current.me
-    if _has_left_the_debugger(error):
+    if has_left_the_debugger(error):
         world.scheduler.fail(BdbQuit())
     is_starting = me.process.server is None and me.name.endswith("/main")
     if me.task.doomed or (isinstance(error, SystemExit) and not is_starting):
         return
     places = ((frame.f_code.co_filename, number) for frame, number in walk_tb(error.__traceback__))
     lines = tuple(line for line in places if line[0] in world.sources)
-    text = me.process.disk._as_named_by_the_server(f"{type(error).__name__}: {error}")
+    text = me.process.disk.as_named_by_the_server(f"{type(error).__name__}: {error}")
     what = " ".join(text.split()).rstrip(":.")[:200]
     if lacking := _what_the_stand_ins_lack(error):
         world.refuse(f"{lacking} can't be simulated; do without it", lines)
@@ -343,7 +343,7 @@ def thread_failed(error: BaseException) -> None:
     if isinstance(error, (ConnectionError, TimeoutError)) or me.saw_the_end:
         me.process.ended[me.name] = step
         world.end_step()
-        world._note_end()
+        world.note_end()
     else:
         world.fail(_why_it_raised(me, error, explain.Mistake(f"{me.name} ends with {what}.")))
 

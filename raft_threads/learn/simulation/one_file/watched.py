@@ -8,7 +8,7 @@ from typing import Any
 from raft_threads.learn.simulation.one_file import explain
 from raft_threads.learn.simulation.one_file import records as kind
 from raft_threads.learn.simulation.one_file.records import Step
-from raft_threads.learn.simulation.one_file.world import _MAKE_REQUESTS, World
+from raft_threads.learn.simulation.one_file.world import MAKE_REQUESTS, World
 from raft_threads.log import Log
 from raft_threads.state import Role, State
 
@@ -37,8 +37,8 @@ def watched(field: str) -> Any:
         thread = world.threads.get(world.scheduler.current)
         if thread and field not in thread.has_read and not world.looking_for and is_watched(state):
             world.read(field, state.__dict__)
-        if field == "current_term" and sys._getframe(1).f_code.co_name in _MAKE_REQUESTS and is_watched(state):
-            world.note(kind._REQUEST, "makes a new request")
+        if field == "current_term" and sys._getframe(1).f_code.co_name in MAKE_REQUESTS and is_watched(state):
+            world.note(kind.REQUEST, "makes a new request")
         return state.__dict__[field]
 
     def set_(state: Any, value: Any) -> None:
@@ -49,7 +49,7 @@ def watched(field: str) -> Any:
             elif value is Role.LEADER:
                 World.current.states.note_votes(state)
         if field == "role" and (value is not vars(state).get(field) or value is Role.CANDIDATE) and is_watched(state):
-            World.current._change_role(vars(state)["role"], value)
+            World.current.change_role(vars(state)["role"], value)
         vars(state)[field] = value
 
     return property(get, set_)

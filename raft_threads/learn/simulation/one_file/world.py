@@ -27,7 +27,7 @@ from raft_threads.state import Role
 MOST_AT_ONE_INSTANT = 20_000
 MOST_THREADS = 1000
 MUST_WAIT = "a loop must sleep or wait, and `wait_for` does not wait while its predicate is true"
-_MAKE_REQUESTS = ("vote_request", "append_entries_request")
+MAKE_REQUESTS = ("vote_request", "append_entries_request")
 _NO_ARROWS = ((Role.LEADER, Role.CANDIDATE), (Role.FOLLOWER, Role.LEADER))
 BUSY = f"this loop never waits, so time can't pass; {MUST_WAIT}"
 
@@ -154,7 +154,7 @@ class World:
             try:
                 run()
                 self.end_step()
-                self._note_end()
+                self.note_end()
             except Killed:
                 raise
             except BaseException as error:
@@ -169,7 +169,7 @@ class World:
         process.threads[thread] = None
         return thread
 
-    def _note_end(self) -> None:
+    def note_end(self) -> None:
         """Remember where the running thread has ended. It must not take the state's lock with it."""
         me = self.me
         process = me.process
@@ -208,7 +208,7 @@ class World:
         was_fresh, me.is_fresh, me.saw_the_end = me.is_fresh, False, False
         role = me.process.state and vars(me.process.state)["role"]
         if role and lines and not was_fresh and not me.locks:
-            self._maybe_delay_timeout(lines)
+            self.maybe_delay_timeout(lines)
         if was_fresh or not role or (is_waking and role is not Role.LEADER):
             return
         place = lines, role.value
@@ -229,7 +229,7 @@ class World:
         is_soon = self.scheduler.now_ns < self.sprung_ns + 20 * MILLISECOND
         return place == self.trap or (is_soon and not (is_waking or me.locks or me.caller))
 
-    def _maybe_delay_timeout(self, lines: tuple[Line, ...]) -> None:
+    def maybe_delay_timeout(self, lines: tuple[Line, ...]) -> None:
         """Note a place on the way from a timeout to its election, and stop the running thread if that is the trap."""
         process, now_ns = self.me.process, self.scheduler.now_ns
         if process.passed_ns != now_ns:
@@ -249,7 +249,7 @@ class World:
             me.has_read.update(("role", "current_term", "log", "commit_index", field))
         else:
             self._interrupt(me)
-            if me.process.guards and sys._getframe(2).f_code.co_name in _MAKE_REQUESTS:
+            if me.process.guards and sys._getframe(2).f_code.co_name in MAKE_REQUESTS:
                 self._suspect_request(me)
         if field == "voted_for":
             self.note(kind.READ, f"sees voted_for = {fields[field]}", field)
@@ -282,17 +282,17 @@ class World:
         for (their_locks, name), theirs in process.changes.items():
             is_apart = (locks or their_locks) and locks.isdisjoint(their_locks) and name != write.thread.name
             if is_apart and "unlocked" not in self.suspicions:
-                self.suspicions["unlocked"] = process, explain._without_the_lock(theirs, write)
+                self.suspicions["unlocked"] = process, explain.without_the_lock(theirs, write)
         process.changes[locks, write.thread.name] = write
 
-    def _change_role(self, before: Role, after: Role) -> None:
+    def change_role(self, before: Role, after: Role) -> None:
         """Note that the running thread has just changed the role. Fail unless Fig. 4 has an arrow for that."""
         process = self.me.process
         process.last_move = self.scheduler.now_ns, len(process.steps) - 1
         if after is Role.CANDIDATE:
             process.elections.append(process.last_move)
         if (before, after) in _NO_ARROWS:
-            self.fail(explain._wrong_change_of_role(self.me, before.value, after.value))
+            self.fail(explain.wrong_change_of_role(self.me, before.value, after.value))
         if after is Role.CANDIDATE and process.passed_ns == self.scheduler.now_ns and not self.timeout_places:
             self.timeout_places = set(process.passed)
 
@@ -340,16 +340,16 @@ class World:
     def _why_it_was_lost(self, process: Process, mistake: Mistake) -> Mistake:
         """Return `mistake` with the reason why a server has restarted without something that it had promised."""
         disk = process.disk
-        if process.name not in self.states.latest or not disk._opened:
+        if process.name not in self.states.latest or not disk.opened_at:
             return mistake
-        neglect = next(filter(None, map(disk._neglects.get, disk._read)), None)
+        neglect = next(filter(None, map(disk.neglects.get, disk.files_read)), None)
         if neglect is not None:
             why, step = neglect
             return mistake._replace(sentence=f"{mistake.sentence} {why}", steps=[step])
         if process.name in self.early_replies:
             return mistake._replace(steps=self.early_replies[process.name])
         why = "The crash left the files that it reads whole, so check what it writes, and how it reads that back."
-        opens = [disk._opened[inode] for inode in disk._read if inode in disk._opened]
+        opens = [disk.opened_at[inode] for inode in disk.files_read if inode in disk.opened_at]
         return mistake._replace(sentence=f"{mistake.sentence} {why}", steps=opens[-1:])
 
 

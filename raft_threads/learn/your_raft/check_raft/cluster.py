@@ -85,7 +85,7 @@ class Cluster:
         # The first answer that is meant for another kind of request, with its time.
         self.mixed_up: Optional[tuple[Mistake, float]] = None
         # By key and value: the messages with which a server has forwarded that write, if we have made it try again.
-        self._forwarded: dict[tuple[int, int], list[Message]] = {}
+        self.forwarded: dict[tuple[int, int], list[Message]] = {}
         # The first answer that fits no request, and when we last dropped a message because we had fallen behind.
         self.stray_answer, self.behind_at = "", -1.0
         self._cut: tuple[Link, ...] = ()
@@ -188,7 +188,7 @@ class Cluster:
             else:
                 self._held.append(packet)
 
-    def _release_in_turn(self, within: float) -> None:
+    def release_in_turn(self, within: float) -> None:
         """Let the held messages arrive in their order, evenly spread over so many seconds."""
         for number, message in enumerate(self.held()):
             self.after(within * number / len(self._held), self.release, partial(operator.is_, message))
@@ -289,10 +289,10 @@ class Cluster:
         # A leader that is disconnected sends all its new entries again and again. Don't let them become many.
         is_due = random.randrange(max(1, min(SLOWEST, self._unanswered[server] ** 2 // 4))) == 0
         if is_due and server in self.running and self.running[server].is_ready and not self.clients_pause:
-            self._ask_now(server, READ if self.unread else random.choice(self.operations.get(server, OPERATIONS)))
+            self.ask_now(server, READ if self.unread else random.choice(self.operations.get(server, OPERATIONS)))
         self.after(random.uniform(0, 2 * self.pace), self._ask, server)
 
-    def _ask_now(self, server: str, f: str) -> tuple[str, dict[str, Any]]:
+    def ask_now(self, server: str, f: str) -> tuple[str, dict[str, Any]]:
         """Send a running server a request of this type, even while clients pause. Return the client and the request."""
         client, body = self.clients.ask(f, random.choice(self.unread or self.clients.keys[-1:]), self.record.now())
         self._asked[client, body["msg_id"]] = server, body

@@ -35,7 +35,7 @@ class Faults:
         if len(self._names) == 1:
             return {"the server killed": self._kill} if self._kills else {}
         forwards, first_key = self._cluster.messages.has_forwards, self._cluster.clients.keys[0]
-        may_forward = any(step.message._mentions(first_key) for step in self._record.traffic)
+        may_forward = any(step.message.mentions(first_key) for step in self._record.traffic)
         return {
             "followers disconnected, then the leader": self._followers_then_leader,
             "old entries arrive late, and two candidates in one term": self._two_candidates,
@@ -157,14 +157,14 @@ class Faults:
         clients.keys.append(key)  # no earlier request has this key, so each message that contains it is a copy
         cluster.clients_pause = True
         self._steps.write_at(leader)
-        cluster.holds = lambda message: message.receiver == leader and message._mentions(key)
-        client, write = cluster._ask_now(follower, WRITE)
+        cluster.holds = lambda message: message.receiver == leader and message.mentions(key)
+        client, write = cluster.ask_now(follower, WRITE)
         cluster.run_until(
             lambda: len(cluster.held()) > 1 or not clients.request_of(client, write["msg_id"]), _TIME_TO_RETRY_ONCE
         )
         copies, cluster.holds, cluster.clients_pause = cluster.held(), None, False
         if len(copies) > 1:
-            cluster._forwarded[key, write["value"]] = copies
+            cluster.forwarded[key, write["value"]] = copies
             cluster.operations = dict.fromkeys(self._names, [READ])
             cluster.release(lambda message: message is copies[0])
             self._steps.wait(1 / 2)
@@ -224,16 +224,16 @@ class Faults:
         self._steps.wait(1)
         majority = self._steps.cut_off([old], ", and its clients only read")
         cluster.holds, cluster.operations = None, {**dict.fromkeys(majority, [WRITE]), old: [READ]}
-        cluster._release_in_turn(within=1.5 * self._steps.election_time)
+        cluster.release_in_turn(within=1.5 * self._steps.election_time)
 
         def has_written() -> bool:
             return any(body["type"] == WRITE for _, body in cluster.served)
 
         self._steps.await_election(lambda: has_written() or self._steps.leader() != old)
         if self._steps.leader() != old:  # its own clients may be slow, because what it has forwarded got no answer
-            cluster._ask_now(self._steps.leader(), WRITE)
+            cluster.ask_now(self._steps.leader(), WRITE)
         self._steps.await_election(has_written)
-        cluster._ask_now(old, READ)
+        cluster.ask_now(old, READ)
         self._steps.serve(majority)
         self._steps.release()
         cluster.operations = {}

@@ -150,7 +150,7 @@ def _has_kill_between(first: Operation, last: Operation, cluster: Cluster) -> bo
 def _repeats_of_write(cluster: Cluster, key: Any, value: Any) -> tuple[list[str], list[str]]:
     """Return what the messages show of a write that may have been executed twice, and the rules for that."""
     retries = []
-    if forwards := cluster._forwarded.get((key, value)):
+    if forwards := cluster.forwarded.get((key, value)):
         lines = [str(step.place) for step in cluster.record.traffic if step.what == SENT and step.message in forwards]
         sender = forwards[0].sender
         retries.append(f"{sender} got no answer, and forwarded the write of {value} again: {listed(lines)}.")

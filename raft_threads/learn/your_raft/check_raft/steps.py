@@ -16,9 +16,9 @@ from raft_threads.learn.your_raft.check_raft.traffic import Message
 # A majority has served clients when it has executed so many writes.
 ENOUGH = 3
 # The run gives up after so many seconds without that, or after 15 times as long as the first election took.
-PATIENCE = 30.0
+PROGRESS_TIMEOUT = 30.0
 # Fig. 2 lets a leader go back one entry per heartbeat. While it does, we wait up to so many times as long.
-MORE_PATIENCE = 10
+MOST_EXTENSIONS = 10
 TIME_TO_START = 15.0
 
 
@@ -76,7 +76,7 @@ class Steps:
 
     def write_at(self, server: str) -> None:
         """Send a server one write, and wait for the answer."""
-        client, write = self._cluster._ask_now(server, WRITE)
+        client, write = self._cluster.ask_now(server, WRITE)
         self.wait_for(lambda: not self._cluster.clients.request_of(client, write["msg_id"]), 1)
 
     def await_own_entry(self, leader: str, at: Collection[str] = ()) -> None:
@@ -108,11 +108,13 @@ class Steps:
         """Without writes in between, a cas that expects the value which was just read must succeed."""
         cluster, before = self._cluster, len(self._cluster.served)
         cluster.operations = dict.fromkeys(self._names, [READ, CAS])
-        if not cluster.run_until(lambda: any(body["type"] == CAS for _, body in cluster.served), self._patience()):
+        if not cluster.run_until(
+            lambda: any(body["type"] == CAS for _, body in cluster.served), self._progress_timeout()
+        ):
             answers = "answer cas_ok if the key has the value `from`, and error 22 if it has another one"
             if len(cluster.served) > before + 2 * ENOUGH:
                 raise NotJudged(
-                    f"clients can write and read, but no cas succeeds in {self._patience():.0f} s; {answers}"
+                    f"clients can write and read, but no cas succeeds in {self._progress_timeout():.0f} s; {answers}"
                 )
             self._give_up(self._names)
         cluster.operations = {}
@@ -123,22 +125,22 @@ class Steps:
         while left := len(self._cluster.unread):
             self._await_answers(lambda: len(self._cluster.unread) < left, self._names)
 
-    def _patience(self) -> float:
-        return max(PATIENCE, 15 * self.election_time)
+    def _progress_timeout(self) -> float:
+        return max(PROGRESS_TIMEOUT, 15 * self.election_time)
 
     def _await_answers(self, is_done: Callable[[], object], servers: Collection[str]) -> None:
-        for times in range(1, MORE_PATIENCE + 1):
-            if self._cluster.run_until(is_done, self._patience()):
+        for times in range(1, MOST_EXTENSIONS + 1):
+            if self._cluster.run_until(is_done, self._progress_timeout()):
                 return
-            if times == MORE_PATIENCE or not is_catching_up(self._cluster, servers, self._patience()):
+            if times == MOST_EXTENSIONS or not is_catching_up(self._cluster, servers, self._progress_timeout()):
                 self._give_up(servers, times)
             self.say("a follower is still catching up")
 
     def _give_up(self, servers: Collection[str], times: int = 1) -> NoReturn:
         """End the run, and explain the last part of the wait: by then, what the fault has stirred up has settled."""
-        patience, connected = self._patience(), [name for name in servers if name in self._cluster.running]
-        problem = f"a majority is connected, but has not served its clients in {times * patience:.0f} s"
-        raise NotJudged("\n   ".join([problem, *explain_stall(self._cluster, connected, patience / 2)]))
+        timeout, connected = self._progress_timeout(), [name for name in servers if name in self._cluster.running]
+        problem = f"a majority is connected, but has not served its clients in {times * timeout:.0f} s"
+        raise NotJudged("\n   ".join([problem, *explain_stall(self._cluster, connected, timeout / 2)]))
 
 
 def confirms_own_entry(reply: Message) -> bool:

@@ -58,7 +58,7 @@ class Message:
         """Return whether this is the reply of a follower that accepts an AppendEntries."""
         return self.answers(AppendEntries) and self.answer is True
 
-    def _mentions(self, key: int) -> bool:
+    def mentions(self, key: int) -> bool:
         """Return whether this is a message between servers that is no RPC, and contains a client's key."""
         return str(key) in self._numbers
 

@@ -1,0 +1,25 @@
+"""An operator asks for a snapshot (§7). The apply thread captures it, and the snapshot thread writes it."""
+
+from __future__ import annotations
+
+from raft_threads import compaction
+from raft_threads.log import SnapshotMetadata
+from raft_threads.server.monitor import Monitor
+from raft_threads.server.network.client_messages import OutcomeUnknown
+from raft_threads.server.safeguards.failures import outcome_of_stop
+
+
+def take_snapshot(monitor: Monitor, timeout: float) -> SnapshotMetadata:
+    """Compact the log up to the last applied entry. A leader's snapshot that arrives in the meantime counts, too."""
+    deadline = monitor.now() + timeout
+    with monitor.lock:
+        log = monitor.state.log
+        if monitor.stopping or not compaction.has_something_to_compact(monitor.state):
+            return log.start
+        index = monitor.waiting.snapshot_index = monitor.state.last_applied
+        monitor.react()
+        if monitor.wait_until(lambda: log.saved_start_index >= index, deadline):
+            return log.start
+        if monitor.stopping:
+            raise outcome_of_stop(monitor.waiting.why_stopped)
+    raise OutcomeUnknown(f"the snapshot was not complete within {timeout:g} s; it may still succeed")

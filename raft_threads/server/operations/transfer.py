@@ -1,0 +1,94 @@
+"""An operator asks the leader to hand its leadership over (Diss. §3.10). `extensions.py` has the rules."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Callable, Optional
+
+from raft_threads import extensions, reads
+from raft_threads.extensions import TransferRefused
+from raft_threads.server.events.events import TransferBegan, TransferGivenUp
+from raft_threads.server.monitor import Monitor
+from raft_threads.server.network.client_messages import NotExecuted, OutcomeUnknown
+from raft_threads.server.operations.majority_check import roll_call
+from raft_threads.server.safeguards.failures import outcome_of_stop
+from raft_threads.server.waiting_clients import is_left_out
+from raft_threads.state import Role
+
+
+def transfer_leadership(monitor: Monitor, target: Optional[str], timeout: float) -> str:
+    """Hand leadership over (Diss. §3.10)."""
+    state, deadline = monitor.state, monitor.now() + timeout
+    with monitor.lock:
+        monitor.refuse_unless_leader()
+        term = state.current_term
+        chosen = _hand_over(monitor, target or _best_follower_that_answers(monitor, deadline), deadline)
+        if monitor.stopping:
+            raise outcome_of_stop(monitor.waiting.why_stopped)
+        if state.role is Role.LEADER and state.current_term == term:
+            raise _failed_transfer(monitor, chosen)
+    leader = wait_for_next_leader(monitor, deadline)
+    if leader is None:
+        raise OutcomeUnknown(f"this server has stepped down for {chosen}, but knows of no new leader yet; see `status`")
+    if leader == state.id or target not in (None, leader):
+        raise NotExecuted(f"{chosen} did not take over; the leader is now {leader}")
+    return leader
+
+
+def _best_follower_that_answers(monitor: Monitor, deadline: float) -> Optional[str]:
+    """Return the most up-to-date follower that is running, or None. Call this with the lock held."""
+    state = monitor.state
+
+    def best_except(down: Collection[str]) -> Optional[str]:
+        followers = [server for server in state.configuration.servers if server != state.id and server not in down]
+        return max(followers, key=lambda server: state.match_index[server], default=None)
+
+    answering = roll_call(monitor, lambda answering: best_except(monitor.unreachable) in {None, *answering}, deadline)
+    monitor.refuse_unless_leader()
+    return best_except(set(state.configuration.servers) - answering)
+
+
+def _hand_over(monitor: Monitor, target: Optional[str], deadline: float) -> str:
+    """Accept no commands until the target has taken over. Return the target. Call this with the lock held.
+
+    The target has an election timeout to answer a heartbeat, and then another one to take over.
+    """
+    state = monitor.state
+    try:
+        chosen = extensions.begin_transfer(state, target)
+    except TransferRefused as refusal:
+        raise NotExecuted(str(refusal)) from refusal
+
+    def is_over() -> bool:
+        return state.extensions.transfer_target != chosen  # we have stepped down, or the target was removed
+
+    def wait_for(holds: Callable[[], bool]) -> bool:
+        return monitor.wait_until(holds, min(deadline, monitor.now() + monitor.timing.election_timeout_max))
+
+    try:
+        reads.begin_read(state)  # a round of heartbeats: only a target that answers it gets TimeoutNow
+        monitor.waiting.timeout_now_was_sent = False
+        monitor.react(TransferBegan, target=chosen)
+        if wait_for(lambda: is_over() or not reads.owes_heartbeat(state, chosen)):
+            wait_for(is_over)
+    finally:  # also after Ctrl-C, or this leader would never accept a command again
+        if not is_over() and not monitor.stopping:
+            extensions.give_up_transfer(state)
+            monitor.react(TransferGivenUp, target=chosen)
+    return chosen
+
+
+def _failed_transfer(monitor: Monitor, target: str) -> Exception:
+    """Return the error for a transfer after which this server still leads. Call this with the lock held."""
+    failed = f"{target} did not take over in time; this server remains the leader"
+    if monitor.waiting.timeout_now_was_sent:
+        return OutcomeUnknown(f"{failed} for now, but it has asked {target} to start an election; see `status`")
+    return NotExecuted(f"{failed}, and {target} does not answer" if target in monitor.unreachable else failed)
+
+
+def wait_for_next_leader(monitor: Monitor, deadline: float) -> Optional[str]:
+    """Return the leader as soon as one is known. Return None at the `deadline`, or if we will hear of none."""
+    state = monitor.state
+    with monitor.lock:
+        monitor.wait_until(lambda: state.leader_id is not None or is_left_out(state), deadline)
+        return state.leader_id
