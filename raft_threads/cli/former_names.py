@@ -239,6 +239,10 @@ FORMER_CONTENTS = {
     "learn.simulation.one_file.world.WatchedState": "learn.simulation.one_file.watched.WatchedState",
     "learn.simulation.one_file.world.mix_in": "learn.simulation.one_file.watched.mix_in",
     "learn.simulation.one_file.world.watched": "learn.simulation.one_file.watched.watched",
+    "learn.simulation.pdb_in_threads.is_inside_a_call_of_machinery": (
+        "learn.simulation.worth_a_stop.is_inside_a_call_of_machinery"
+    ),
+    "learn.simulation.pdb_in_threads.is_machinery": "learn.simulation.worth_a_stop.is_machinery",
     "learn.simulation.pdb_in_threads.leaving_is_no_failure": "cli.former_names._leaving_is_no_failure",
     "server.events.sentences.LogLines": "server.events.log_lines.LogLines",
     "server.monitor.logger": "server.safeguards.failures.logger",

@@ -23,6 +23,9 @@ from raft_threads.server.storage.interface import SavedState
 from raft_threads.server.system.runtime import Runtime
 from raft_threads.state_machine import KeyValueStore
 
+# pytest leaves this module out of its tracebacks, and pdb's `s` passes through it.
+__tracebackhide__ = True
+
 
 class NothingToDo(AssertionError):
     """The test has given a turn to a thread that would still be asleep."""
@@ -89,7 +92,7 @@ class ByHand:
         with node.monitor.lock:
             node.disk.save()  # a new disk first gets the cluster's members, which has nothing to do with §5
         for worker in node.monitor.workers:
-            self._threads[f"{server}/{worker.name}"] = worker, node.monitor
+            self._threads[worker.thread_name] = worker, node.monitor
 
     def show(self):
         """Print all logs, the rest of Fig. 2's state, and the threads that have work."""

@@ -14,6 +14,9 @@ from raft_threads.learn.simulation.cluster import SimulatedCluster
 from raft_threads.server.events.environment import Record
 from raft_threads.server.events.trace import Header, Trace, header_line, record_line
 
+# pytest leaves this module out of its tracebacks, and pdb's `s` passes through it.
+__tracebackhide__ = True
+
 
 class SimulatedRuns:
     """Makes the simulated clusters of one test, and knows how each of them ran. A context manager: it ends them."""

@@ -1,20 +1,18 @@
 """The pdb of `--trace`, `--pdb` and `breakpoint()` in tests: `s` goes from a test's line into the rule that it calls.
 
 `s` steps over the helpers that draw the scene, which are states and messages. A breakpoint in such a helper still stops
-there, and then `s` stays in it. With whole servers, `s` stops where it does in a simulation.
+there, and then `s` stays in it. With whole servers, `learn/simulation/worth_a_stop.py` has the rest.
 """
 
 from __future__ import annotations
 
 import builtins
 import threading
-from pathlib import Path
 from types import FrameType
 from typing import Any, Optional
 
 from raft_threads.learn.clusters.local_cluster import LocalCluster
-from raft_threads.learn.rules.pdb_commands import Words, running_test
-from raft_threads.learn.simulation.worth_a_stop import Step, is_stepping
+from raft_threads.learn.rules.pdb_commands import Words
 
 # `s` steps over the functions of these modules, and over all that they call.
 SCENE = ("drawing", "simulated", "_pytest.", "pluggy.")
@@ -43,16 +41,6 @@ def real_servers_run() -> bool:
 def is_by_hand() -> bool:
     """Return whether the test gives the threads their turns (`by_hand.py`)."""
     return hasattr(getattr(builtins, "cluster", None), "turn")
-
-
-def is_test_of_whole_servers() -> bool:
-    test = running_test()
-    return test is not None and Path(test.f_code.co_filename).parent.name == "cluster"
-
-
-def is_simulated() -> bool:
-    """Return whether a simulation runs, which then decides where `s` stops."""
-    return hasattr(getattr(builtins, "cluster", None), "scheduler")
 
 
 def say_that_the_clock_goes_on() -> None:
@@ -96,28 +84,9 @@ class Stepper(Words):
         super().set_trace(frame, **options)
         self._began_in_the_scene = began_in_the_scene
 
-    def postcmd(self, stop: bool, line: str) -> bool:
-        if stop and not is_stepping(self):
-            self.step = None
-        return super().postcmd(stop, line)
-
     def set_step(self) -> None:
         self._began_in_the_scene = sets_the_scene(self.curframe)
         super().set_step()
-        if is_test_of_whole_servers() and not is_simulated():
-            self.step = Step(self.curframe)
-            self.step.began_elsewhere |= self.curframe.f_globals["__name__"] == "by_hand"
-
-    def dispatch_return(self, frame: FrameType, arg: Any) -> Any:
-        """After `n` at the end of a thread's turn, go on as after `s`, and not into the `react` that follows."""
-        trace = super().dispatch_return(frame, arg)
-        if is_stepping(self) and self.step is None and frame.f_code.co_name == "work" and is_by_hand():
-            self.step = Step(None)
-        return trace
 
     def stop_here(self, frame: FrameType) -> bool:
-        if self.step is not None and not self.step.began_elsewhere and not is_simulated():
-            is_wanted = frame.f_globals["__name__"] != "by_hand" and self.step.stops_at(frame)
-        else:
-            is_wanted = super().stop_here(frame)
-        return is_wanted and (self._began_in_the_scene or not sets_the_scene(frame))
+        return super().stop_here(frame) and (self._began_in_the_scene or not sets_the_scene(frame))

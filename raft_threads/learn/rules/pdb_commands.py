@@ -15,7 +15,7 @@ import sys
 from contextlib import suppress
 from pkgutil import resolve_name
 from threading import get_ident
-from traceback import walk_stack, walk_tb
+from traceback import walk_tb
 from types import FrameType
 from typing import Any, Callable, Optional
 
@@ -23,7 +23,7 @@ from raft_threads.learn.rules.describe_stop import description
 from raft_threads.learn.rules.find_code_and_tests import ROOT, code_of, first_line_of_body, place_of
 from raft_threads.learn.rules.servers_on_the_stack import ServersOnTheStack
 from raft_threads.learn.rules.stops import STOPS, Stop
-from raft_threads.learn.simulation.debuggers import known_at_every_prompt
+from raft_threads.learn.simulation.debuggers import known_at_every_prompt, stack_of, watch_running_functions
 from raft_threads.learn.simulation.worth_a_stop import Step
 from raft_threads.server.system.platforms import become
 
@@ -50,7 +50,7 @@ MOMENTS = {
 # The commands after which the program runs on.
 MOVES = set("s step n next r return unt until c cont continue when turn test".split())
 # These change nothing, so `back` does not type them again.
-LOOKS = set("p pp l ll list longlist w where bt a args h help u up d down back cluster.show()".split())
+LOOKS = set("p pp l ll list longlist w where bt a args h help back cluster.show()".split())
 # `back` and `run_demo.py step` start a program with these commands, one on each line.
 VARIABLE = "RAFT_THREADS_STEPS"
 
@@ -83,7 +83,7 @@ def changes_something(line: str) -> bool:
 
 def running_test() -> Optional[FrameType]:
     """Return the frame of the test that is running, if there is one. It may be in another thread."""
-    frames = (frame for innermost in sys._current_frames().values() for frame, _ in walk_stack(innermost))
+    frames = (frame for innermost in sys._current_frames().values() for frame in stack_of(innermost))
     return next((frame for frame in frames if frame.f_code.co_name.startswith("test_")), None)
 
 
@@ -98,7 +98,7 @@ class Words(pdb.Pdb):
     # What to print before pdb says where it has stopped.
     _news = ""
     _has_failed = False
-    # The `s` that is in progress, while a cluster runs.
+    # The way to the next stop, while a cluster runs.
     step: Optional[Step] = None
 
     def do_when(self, what: str) -> Any:
@@ -119,8 +119,7 @@ class Words(pdb.Pdb):
             return None
         self._of_when = tuple(self._stop_in(rule, server) for rule in MOMENTS[moment])
         self._test = running_test()
-        if self._test is not None:
-            self._test.f_trace = self.trace_dispatch
+        watch_running_functions(self, self._test)
         return self.do_continue("")
 
     def do_turn(self, _: str) -> Any:
@@ -144,7 +143,7 @@ class Words(pdb.Pdb):
     def _step_until(self, is_wanted: Callable[[], bool]) -> Any:
         runs_on = self.do_step("")
         if self.step is not None:
-            self.step.began_elsewhere = False
+            self.step.entered = None
             self.step.is_wanted = is_wanted
         return runs_on
 
@@ -197,7 +196,7 @@ class Words(pdb.Pdb):
         if frame is None:
             frames = [each for each, _ in walk_tb(getattr(error, "__traceback__", error))]
         else:
-            frames = [frame, *(each for each, _ in walk_stack(frame))]
+            frames = list(stack_of(frame))
             self._note_arrival(frame)
         with known_at_every_prompt(getattr(builtins, "cluster", None) or ServersOnTheStack(frames)):
             super().interaction(frame, error, *more)

@@ -12,6 +12,7 @@ import os
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
+from itertools import takewhile
 from types import FrameType
 from typing import Any, Optional
 
@@ -70,12 +71,7 @@ def is_an_expression(frame: FrameType) -> bool:
 
 def stopped_at(frame: Optional[FrameType]) -> Optional[FrameType]:
     """Return where a debugger has stopped the thread with this `frame`; the `frame` itself if none has."""
-    inner = frame
-    while inner is not None:
-        if opens_a_prompt(inner):
-            frame = inner.f_back
-        inner = inner.f_back
-    return frame
+    return [frame, *(each.f_back for each in stack_of(frame) if opens_a_prompt(each))][-1]
 
 
 def refuse_to_wait_at_a_prompt(what: str) -> None:
@@ -110,31 +106,30 @@ class Breakpoints:
     def hand_on(self) -> None:
         """Note this thread's debugger. A thread calls this before it passes the baton on."""
         trace = sys.gettrace()
-        if trace is None:
-            return
-        debugger = debugger_behind(trace)
-        if debugger is not None:
-            self._debugger = debugger if debugger.breaks or _follows_threads(debugger) else None
+        self._debugger = trace and debugger_behind(trace)
 
     def take_over(self) -> None:
-        """Continue with the debugger of the last thread. A thread calls this when it gets the baton."""
-        if self._debugger is None:
-            return
+        """Continue with the debugger of the last thread, if any. A thread calls this when it gets the baton."""
         debugger, trace = self._debugger, sys.gettrace()
-        behind = debugger_behind(trace)
-        if behind is not debugger and (trace is None or behind is not None):
-            sys.settrace(debugger.trace_dispatch)
-        # That does not trace functions that are already running, like a thread's loop.
-        frame: Optional[FrameType] = sys._getframe(1)
-        while frame is not None:
-            if frame.f_trace is None and (_follows_threads(debugger) or debugger.break_anywhere(frame)):
-                frame.f_trace = debugger.trace_dispatch
-            frame = frame.f_back
+        if debugger is None and trace is None:
+            return
+        if trace is None or debugger_behind(trace):  # a tracer like coverage's stays
+            sys.settrace(debugger and debugger.trace_dispatch)
+        if debugger is not None:
+            watch_running_functions(debugger, sys._getframe(1))
 
 
-def _follows_threads(debugger: Any) -> bool:
-    """Return whether the user has typed `s`, which may stop in any thread."""
-    return getattr(debugger, "step", None) is not None
+def watch_running_functions(debugger: Any, innermost: Optional[FrameType]) -> None:
+    """Let pdb stop in the functions that a thread is in. It only watches those that mattered when they began."""
+    for frame in takewhile(lambda each: each is not debugger.botframe, stack_of(innermost)):
+        frame.f_trace = debugger.trace_dispatch
+
+
+def stack_of(frame: Optional[FrameType]) -> Iterator[FrameType]:
+    """Yield `frame` and its callers."""
+    while frame is not None:
+        yield frame
+        frame = frame.f_back
 
 
 def debugger_behind(trace: Any) -> Any:

@@ -75,7 +75,7 @@ class Guard:
         if sys.exc_info()[0] is None and not task.doomed:
             for worker in self._monitor.workers:
                 if worker.sleeps_until and worker.due_at() < worker.sleeps_until:
-                    sleeper = f"{self._monitor.state.id}/{worker.name}"
+                    sleeper = worker.thread_name
                     self._scheduler.fail(ForgottenWakeUp(f"{task.name} releases the lock and does not wake {sleeper}"))
             self._check(self._monitor)
         self._monitor.state.__class__ = self._guarded_state

@@ -1,97 +1,75 @@
 """pdb in a simulation: its prompt names the thread, `step` goes on in the thread that runs next, and `next` stays.
 
 pdb knows only one thread. But only one simulated thread runs at a time, so there always is a next line. A simulation
-replaces some of pdb's methods while it runs, to find that line, and to pass over those that say nothing about Raft.
-`breakpoint()`, `pdb.set_trace()`, `pdb.post_mortem()`, `pytest --pdb` and `python -m pdb` all use them.
+replaces some of pdb's methods while it runs, so that `worth_a_stop.py` decides where to stop. `breakpoint()`,
+`pdb.set_trace()`, `pdb.post_mortem()`, `pytest --pdb` and `python -m pdb` all use them.
 """
 
 from __future__ import annotations
 
+import bdb
 import sys
 import threading
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from functools import partial
+from itertools import takewhile
 from traceback import walk_tb
 from types import FrameType
 from typing import Any, Callable, Optional
 
-from raft_threads.learn.simulation.debuggers import OpenPrompts, debugger_behind
+from raft_threads.learn.simulation.debuggers import (
+    OpenPrompts,
+    debugger_behind,
+    is_at_a_prompt,
+    stack_of,
+    stopped_at,
+    watch_running_functions,
+)
 from raft_threads.learn.simulation.scheduler import SECOND, Scheduler
-from raft_threads.learn.simulation.worth_a_stop import Step, is_stepping, stories_in
-
-# Modules that `step` and `where` leave out. Of the simulation itself, they only show the commands for scenarios.
-_MACHINERY = "raft_threads.learn.simulation."
-_SHOWN = "raft_threads.learn.simulation.cluster"
+from raft_threads.learn.simulation.worth_a_stop import Step, is_of_no_interest, is_stepping
+from raft_threads.server.monitor import Worker
 
 
-def is_machinery(frame: FrameType) -> bool:
-    """Return whether `frame` belongs to the simulation itself, and not to the simulated code."""
-    module: str = frame.f_globals.get("__name__", "")
-    return module.startswith(_MACHINERY) and module != _SHOWN
-
-
-def is_of_no_interest(frame: FrameType) -> bool:
-    """Return whether `frame` is machinery, the stdlib's part in starting a thread, or the debugger itself."""
-    return is_machinery(frame) or frame.f_globals.get("__name__") in ("threading", "bdb")
-
-
-def is_inside_a_call_of_machinery(frame: Optional[FrameType]) -> bool:
-    """Return whether one of our functions has called machinery, which has then led to `frame`."""
-    machinery_seen = False
-    while frame is not None:
-        if is_machinery(frame):
-            machinery_seen = True
-        elif machinery_seen and not is_of_no_interest(frame):
-            return True
-        frame = frame.f_back
-    return False
+@contextmanager
+def pdb_stops_in_raft() -> Iterator[None]:
+    """Make pdb pass over bookkeeping during the block. That needs no simulation, and blocks may be nested."""
+    debugger = debugger_of_this_thread()
+    if debugger is not None:
+        debugger.step = Step(debugger, None, None)
+        trace_instead_of_monitoring(debugger)
+    with ExitStack() as replacements:
+        for make in (set_trace, _set_stopinfo, stop_here, get_stack):
+            replacements.enter_context(replaced(bdb.Bdb, make.__name__, make))
+        yield
+        _step_on_to_the_script()
 
 
 @contextmanager
 def pdb_knows_threads(scheduler: Scheduler) -> Iterator[None]:
     """Teach pdb about the threads of `scheduler` during the block."""
-    import bdb  # here, since most simulations run without a debugger's ever being asked for
-    import pdb
+    import pdb  # here, since most simulations run without a debugger's ever being asked for
 
-    debugger = debugger_of_this_thread()
-    if debugger is not None:
-        debugger.steps_in = threading.get_ident()
-        debugger.steps_through_machinery = False
-        debugger.step = None
-        if is_stepping(debugger):  # over the line that starts the cluster
-            debugger.step = Step(getattr(debugger, "curframe", None), stories_in(sys._getframe()))
-        trace_instead_of_monitoring(debugger)
-    with ExitStack() as replacements:
-        replacements.enter_context(replaced(bdb.Bdb, "_set_stopinfo", partial(_set_stopinfo, scheduler)))
-        for make in (set_trace, stop_here, get_stack):
-            replacements.enter_context(replaced(bdb.Bdb, make.__name__, make))
+    with pdb_stops_in_raft(), ExitStack() as replacements:
+        replacements.enter_context(replaced(bdb.Bdb, "stop_here", partial(_not_in_a_killed_thread, scheduler)))
         replacements.enter_context(replaced(pdb.Pdb, "interaction", announcing(scheduler)))
         replacements.enter_context(replaced(pdb.Pdb, "print_stack_entry", print_stack_entry))
         if sys.gettrace() is None and bdb.Breakpoint.bplist:
             stop_at_breakpoints(pdb.Pdb(readrc=False), bdb.Breakpoint.bplist)
         yield
-        _step_on_to_the_script()
 
 
 def _step_on_to_the_script() -> None:
     """If the user is stepping while the simulation ends, stop in the test, and not in the simulation's last lines."""
     debugger = debugger_behind(sys.gettrace())
     script = debugger.step.innermost_script() if getattr(debugger, "step", None) else None
-    if script is not None and not debugger.quitting:  # `set_next` would undo a `q`
-        script.f_trace = debugger.trace_dispatch
-        debugger.set_next(script)
+    if script is not None and is_stepping(debugger):
+        debugger.stopframe = script
 
 
 def debugger_of_this_thread() -> Any:
     """Return the pdb that watches this thread, or None. It traces at least the outermost function that it watches."""
-    frame: Optional[FrameType] = sys._getframe()
-    while frame is not None:
-        debugger = debugger_behind(frame.f_trace)
-        if debugger is not None:
-            return debugger
-        frame = frame.f_back
-    return None
+    return next(filter(None, (debugger_behind(frame.f_trace) for frame in stack_of(sys._getframe()))), None)
 
 
 def trace_instead_of_monitoring(debugger: Any) -> None:
@@ -107,10 +85,14 @@ def trace_instead_of_monitoring(debugger: Any) -> None:
 def stop_at_breakpoints(debugger: Any, places: Mapping[tuple[str, int], object]) -> None:
     """Make a new pdb watch this thread for breakpoints from another one. Each is a file and a line."""
     debugger.reset()
-    debugger.breaks = {file: [line for other, line in places if other == file] for file, _ in places}
+    debugger.breaks = _lines_by_file(places)
     debugger.botframe = sys._getframe()
     debugger.set_continue()
     sys.settrace(debugger.trace_dispatch)
+
+
+def _lines_by_file(places: Mapping[tuple[str, int], object]) -> dict[str, list[int]]:
+    return {file: [line for other, line in places if other == file] for file, _ in places}
 
 
 @contextmanager
@@ -125,65 +107,61 @@ def replaced(kind: Any, name: str, make: Callable[[Any], Any]) -> Iterator[None]
 
 
 def set_trace(original: Any) -> Any:
-    """Stop at each `breakpoint()`, also in the simulation itself."""
+    """Let a `breakpoint()` watch all threads."""
 
     def set_trace_there(debugger: Any, frame: Optional[FrameType] = None, **more: Any) -> None:
         trace_instead_of_monitoring(debugger)
+        debugger.breaks = _lines_by_file(bdb.Breakpoint.bplist)  # in Python 3.9, a new pdb forgets them
         original(debugger, frame or sys._getframe(1), **more)
-        debugger.steps_through_machinery = True
-        debugger.step = None
 
     return set_trace_there
 
 
-def _set_stopinfo(scheduler: Scheduler, original: Any) -> Any:
-    """Note in which thread the user steps, and whether in machinery: a user who has stopped there wants to see it."""
+def _set_stopinfo(original: Any) -> Any:
+    """Begin a Step whenever a key makes the program go on. Up to its first prompt, pdb needs none."""
 
-    def note_and_set(debugger: Any, *details: Any, **more: Any) -> None:
-        debugger.steps_in = threading.get_ident()
-        debugger.steps_through_machinery = is_inside_a_call_of_machinery(getattr(debugger, "curframe", None))
-        debugger.step = None
-        if sys._getframe(1).f_code.co_name == "set_step":  # pdb also steps by itself, as after `next` in a last line
-            main = scheduler.main.thread
-            stories = stories_in(sys._current_frames().get(main and main.ident or 0))
-            debugger.step = Step(getattr(debugger, "curframe", None), stories)
-        # Until Python 3.13, `next` at the end of a function does not stop in the caller if nothing there was traced.
-        ending = getattr(debugger, "frame_returning", None)
-        if ending is not None and ending.f_back is not None and ending.f_back.f_trace is None:
-            ending.f_back.f_trace = debugger.trace_dispatch
-        original(debugger, *details, **more)
+    def begin_step(debugger: Any, stopframe: Optional[FrameType], *details: Any, **more: Any) -> None:
+        frame = stopped_at(sys._getframe()) if is_at_a_prompt(sys._getframe()) else None
+        debugger.step = frame and Step(debugger, frame, getattr(debugger, "step", None))
+        watch_running_functions(debugger, frame)
+        original(debugger, stopframe, *details, **more)
+        if frame is not None and frame is stopframe is debugger.frame_returning:  # `n` at the end of a function
+            debugger.step.wait_for_caller_of(frame)
 
-    return note_and_set
+    return begin_step
 
 
 def stop_here(original: Any) -> Any:
-    """Make `step` stop in any thread, where that is worth it. `next` and `return` stay in the user's thread."""
+    """Let the Step decide where to stop."""
 
-    def stop_in_this_thread(debugger: Any, frame: FrameType) -> bool:
-        if not hasattr(debugger, "steps_in"):  # it watches a thread outside of the simulation
+    def stop_if_worth_it(debugger: Any, frame: FrameType) -> bool:
+        step = getattr(debugger, "step", None)
+        return bool(original(debugger, frame) if step is None else step.stops_at(frame))
+
+    return stop_if_worth_it
+
+
+def _not_in_a_killed_thread(scheduler: Scheduler, original: Any) -> Any:
+    """Pass over the threads that a crash or the cluster's end unwinds. If `n` waits for one, go on as after `s`."""
+
+    def stop_if_alive(debugger: Any, frame: FrameType) -> bool:
+        if not (scheduler.current.doomed and getattr(debugger, "step", None)):
             return bool(original(debugger, frame))
-        step = debugger.step
-        if step is not None and step.stops_at(frame):
-            return True
-        if step is not None and not step.began_elsewhere:
-            return False
-        if debugger.steps_in != threading.get_ident() or not original(debugger, frame):
-            return False
-        if debugger.steps_through_machinery:
-            return True
-        return not (is_of_no_interest(frame) or is_inside_a_call_of_machinery(frame))
+        if debugger.stoplineno != -1 and frame in (debugger.stopframe, debugger.returnframe):
+            debugger.stopframe, debugger.returnframe, debugger.stoplineno = None, None, 0
+        return False
 
-    return stop_in_this_thread
+    return stop_if_alive
 
 
 def get_stack(original: Any) -> Any:
-    """Make `where` begin with the first of our functions."""
+    """Make `where` begin with the first of our functions. At an exception, stay in `frame`, in any thread."""
 
     def get_our_stack(debugger: Any, frame: Optional[FrameType], traceback: Any) -> tuple[list[Any], int]:
         stack, position = original(debugger, frame, traceback)
-        below = 0
-        while below < position and is_of_no_interest(stack[below][0]):
-            below += 1
+        frames = [each for each, _ in stack]
+        position = frames.index(frame) if frame else position
+        below = len(list(takewhile(is_of_no_interest, frames[:position])))
         return stack[below:], position - below
 
     return get_our_stack
@@ -198,6 +176,8 @@ def announcing(scheduler: Scheduler) -> Callable[[Any], Any]:
             current = scheduler.current
             if current.thread is threading.current_thread():
                 whose = f"{failed_in(scheduler, error) or current.name} at {scheduler.now_ns / SECOND:.6f} s"
+                if frame is not None and frame.f_code is Worker.wake_up.__code__:
+                    whose += f" wakes {frame.f_locals['self'].thread_name}"
                 if [whose] != announced:
                     announced[:] = [whose]
                     debugger.announcement = whose

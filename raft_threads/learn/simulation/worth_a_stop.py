@@ -1,4 +1,8 @@
-"""Where `s` stops in pdb: in the test, in a thread's own work, and in the rules that these call."""
+"""Where pdb stops while a cluster runs: in the test, in a thread's own work, and in the rules that these call.
+
+One rule holds for all keys. `s` enters other code only after a breakpoint in such code, until the thread has left it.
+`n`, `r` and `until` stop only in functions that `s` shows. Only `c` and `q` end a test without another stop.
+"""
 
 from __future__ import annotations
 
@@ -7,9 +11,11 @@ import re
 import sys
 import sysconfig
 from collections.abc import Collection
-from traceback import walk_stack
+from itertools import dropwhile, takewhile
 from types import FrameType
 from typing import Any, Callable, Optional
+
+from raft_threads.learn.simulation.debuggers import stack_of
 
 # The functions in which a thread does what the paper says. Those that only ask whether there is work are not listed.
 OWN_WORK = {
@@ -27,6 +33,9 @@ OWN_WORK = {
     "server.step_down_thread": "work",
     "membership": "append_configuration",  # `react` calls it
 }
+# In these, a thread goes to sleep or wakes another one. Only that line stops.
+SLEEP_AND_WAKE = {"server.monitor": "main wake_up", "server.waiting_clients": "_sleep_until_over _notify"}
+_SLEEPS_OR_WAKES = re.compile(r"\.wait\(|\.notify_all\(")
 RULES = "election replication membership compaction sessions reads extensions state_machine".split()
 # They are called again and again, and seldom do anything.
 _ROUTINE = ("note_first_leader", "_from_json", "_text", "_to_bytes")
@@ -39,34 +48,78 @@ _SAYS_NOTHING = re.compile(
 _SAVES = re.compile(r"is_saved|\.wait\(|self\.write\(|storage\.save|record_saved")
 _LIBRARIES = ("<", *map(sysconfig.get_path, ("stdlib", "purelib", "platlib")))
 _RUNS_THE_CLUSTER = re.compile(r"server\.(?!system)|learn\.(simulation|clusters)\.")
+# Modules that `step` and `where` leave out. Of the simulation itself, they only show the commands for scenarios.
+_MACHINERY = "raft_threads.learn.simulation."
+_SHOWN = "raft_threads.learn.simulation.cluster"
 
 
 class Step:
-    """One `s`, typed in `frame`. `stories` are our own files that count as the test: see `stories_in`."""
+    """The way from one prompt, in `frame`, to the next one. The debugger's own fields say which key was typed."""
 
-    def __init__(self, frame: Optional[FrameType], stories: Collection[str] = ()) -> None:
-        self._stories = stories
-        # A user who has stopped in code that `s` passes over wants to see it. pdb then steps as usual, too.
-        self.began_elsewhere = frame is not None and not (is_script(frame, stories) or is_servers_work(frame))
+    def __init__(self, debugger: Any, frame: Optional[FrameType], last: Optional[Step]) -> None:
+        self._debugger = debugger
+        self._stories = _stories()
+        self._shows_machinery = is_inside_a_call_of_machinery(frame)
         # `turn` and `test` pass over more: while this returns False, only the test stops.
         self.is_wanted: Callable[[], bool] = lambda: True
+        # After a breakpoint in code that `s` passes over: the outermost function of that code.
+        self.entered: Optional[FrameType] = None
+        if last is not None and last.entered in list(stack_of(frame)) and not _is_continuing(debugger):
+            self.entered = last.entered
+        elif frame is not debugger.returnframe:
+            self.entered = [None, *takewhile(lambda each: not self._shows(each), stack_of(frame))][-1]
+        # The loops of the threads that the reader has seen at work. Only these are shown when they go back to sleep.
+        self.awake: set[FrameType] = set() if last is None else last.awake
+        self.awake |= {each for each in stack_of(frame) if _is_loop(each)}
+        if frame is not None and _SLEEPS_OR_WAKES.search(_line_of(frame)):
+            self.awake.discard(frame)
 
     def stops_at(self, frame: FrameType) -> bool:
-        """Return whether to stop in `frame`. pdb's `stop_here` calls this."""
-        if is_script(frame, self._stories):
-            return True
-        if not _is_work(frame):
+        """Return whether to stop in `frame`. This replaces pdb's `stop_here`."""
+        debugger = self._debugger
+        if _is_continuing(debugger):
             return False
-        callers = (each.f_code.co_name for each, _ in walk_stack(sys._getframe()))
-        event = next((name for name in callers if name.startswith(("user_", "dispatch_"))), "")
-        if event == "dispatch_call":  # this only asks whether to watch the function
-            return True
-        # pdb would also stop before and after each function, and in each function that a crash or an error ends.
-        return event in ("dispatch_line", "user_line") and self.is_wanted() and is_servers_work(frame)
+        if is_stepping(debugger):
+            return self._is_entered(frame) or _is_script(frame, self._stories) or self._is_step_of_raft(frame)
+        if frame is not debugger.stopframe or not 0 <= debugger.stoplineno <= (frame.f_lineno or 0):
+            return frame.f_code.co_name.startswith("test_") and _event() == "dispatch_return"
+        if not self._shows(frame):
+            self.wait_for_caller_of(frame)
+        return frame is debugger.stopframe
+
+    def wait_for_caller_of(self, frame: FrameType) -> None:
+        """Go on to the nearest caller that `s` shows. If this thread has none, go on as after `s`."""
+        debugger = self._debugger
+        debugger.stopframe = next(filter(self._shows, stack_of(frame.f_back)), None)
+        debugger.returnframe, debugger.stoplineno = None, 0
 
     def innermost_script(self) -> Optional[FrameType]:
         """Return the frame of the test or story that this thread is running, if there is one."""
-        return next((frame for frame, _ in walk_stack(sys._getframe()) if is_script(frame, self._stories)), None)
+        return next((frame for frame in stack_of(sys._getframe()) if _is_script(frame, self._stories)), None)
+
+    def _shows(self, frame: FrameType) -> bool:
+        """Return whether `s` stops in this function, though maybe not on each line."""
+        return self._is_entered(frame) or _is_script(frame, self._stories) or _is_work(frame)
+
+    def _is_entered(self, frame: FrameType) -> bool:
+        if self.entered is None or self.entered not in stack_of(frame):
+            return False
+        return self._shows_machinery or not (is_of_no_interest(frame) or is_inside_a_call_of_machinery(frame))
+
+    def _is_step_of_raft(self, frame: FrameType) -> bool:
+        if not _is_work(frame):
+            return False
+        if _event() == "dispatch_call":  # this only asks whether to watch the function
+            return True
+        # pdb would also stop before and after each function, and in each function that a crash or an error ends.
+        if _event() not in ("dispatch_line", "user_line") or not self.is_wanted():
+            return False
+        line = _line_of(frame)
+        if _is_in(SLEEP_AND_WAKE, frame):
+            return bool(_SLEEPS_OR_WAKES.search(line)) and (frame in self.awake or not _is_loop(frame))
+        if _module_of(frame) == "server.disk_thread" and not _SAVES.search(line):
+            return False
+        return not _SAYS_NOTHING.search(line)
 
 
 def is_stepping(debugger: Any) -> bool:
@@ -74,26 +127,28 @@ def is_stepping(debugger: Any) -> bool:
     return debugger.stopframe is None and debugger.stoplineno == 0
 
 
-def is_servers_work(frame: FrameType) -> bool:
-    """Return whether the present line of `frame` is a step of Raft in a server."""
-    line = linecache.getline(frame.f_code.co_filename, frame.f_lineno or 0)
-    if _module_of(frame) == "server.disk_thread" and not _SAVES.search(line):
-        return False
-    return _is_work(frame) and not _SAYS_NOTHING.search(line)
+def _is_continuing(debugger: Any) -> bool:
+    return bool(debugger.stopframe is debugger.botframe and debugger.stoplineno == -1)
+
+
+def _event() -> str:
+    """Return the method of pdb that asks whether to stop."""
+    callers = (each.f_code.co_name for each in stack_of(sys._getframe()))
+    return next((name for name in callers if name.startswith(("user_", "dispatch_"))), "")
 
 
 def _is_work(frame: Optional[FrameType]) -> bool:
     if frame is None or frame.f_code.co_name.startswith("<") or frame.f_code.co_name in _ROUTINE:
         return False
     module = _module_of(frame)
-    if frame.f_code.co_name in OWN_WORK.get(module, "").split():
+    if _is_in(OWN_WORK, frame):
         return module != "server.disk_thread" or _has_something_to_save(frame)
+    caller = next((each for each in stack_of(frame.f_back) if not _only_passes_calls_on(each)), None)
+    if _is_in(SLEEP_AND_WAKE, frame):
+        return caller is not None and caller.f_code.co_name != "end"  # a thread that only stops is not worth it
     if module not in RULES and not _is_users(frame):
         return False
-    caller = frame.f_back
-    if caller is not None and _module_of(caller) == "server.safeguards.checked_machine":  # it only watches
-        caller = caller.f_back
-    return _is_work(caller) or (module in RULES and caller is not None and is_script(caller))
+    return _is_work(caller) or (module in RULES and caller is not None and _is_script(caller))
 
 
 def _has_something_to_save(frame: FrameType) -> bool:
@@ -102,7 +157,7 @@ def _has_something_to_save(frame: FrameType) -> bool:
     return any(variables.get("unsaved", ())) or not variables["self"]._state.is_saved()  # noqa: SLF001
 
 
-def is_script(frame: FrameType, stories: Collection[str] = ()) -> bool:
+def _is_script(frame: FrameType, stories: Collection[str] = ()) -> bool:
     """Return whether `frame` moves the cluster: it is a test, a user's program, or in one of the files `stories`.
 
     A function that the cluster calls back is not, such as the predicate of `run_until`.
@@ -110,13 +165,25 @@ def is_script(frame: FrameType, stories: Collection[str] = ()) -> bool:
     is_nameless = frame.f_code.co_name.startswith("<") and frame.f_code.co_name != "<module>"
     if is_nameless or not (frame.f_code.co_filename in stories or _is_users(frame)):
         return False
-    return not any(_RUNS_THE_CLUSTER.match(_module_of(each)) for each, _ in walk_stack(frame))
+    return not any(_RUNS_THE_CLUSTER.match(_module_of(each)) for each in stack_of(frame))
 
 
-def stories_in(innermost: Optional[FrameType]) -> set[str]:
+def _stories() -> set[str]:
     """Return our own files that a thread is in, and that may move a cluster: those of the demo or of a figure."""
-    frames = [] if innermost is None else [frame for frame, _ in walk_stack(innermost)]
+    frames = [frame for innermost in sys._current_frames().values() for frame in stack_of(innermost)]
     return {each.f_code.co_filename for each in frames if re.fullmatch(r"learn\..*(?<!cluster)", _module_of(each))}
+
+
+def _is_in(table: dict[str, str], frame: FrameType) -> bool:
+    return frame.f_code.co_name in table.get(_module_of(frame), "").split()
+
+
+def _is_loop(frame: FrameType) -> bool:
+    return (_module_of(frame), frame.f_code.co_name) == ("server.monitor", "main")
+
+
+def _line_of(frame: FrameType) -> str:
+    return linecache.getline(frame.f_code.co_filename, frame.f_lineno or 0)
 
 
 def _module_of(frame: FrameType) -> str:
@@ -126,4 +193,26 @@ def _module_of(frame: FrameType) -> str:
 
 
 def _is_users(frame: FrameType) -> bool:
-    return not _module_of(frame) and not frame.f_code.co_filename.startswith(_LIBRARIES)
+    return not (_module_of(frame) or frame.f_code.co_filename.startswith(_LIBRARIES) or _only_passes_calls_on(frame))
+
+
+def _only_passes_calls_on(frame: FrameType) -> bool:
+    """Return whether `frame` watches the state machine, or is in a helper that pytest leaves out of its tracebacks."""
+    return _module_of(frame) == "server.safeguards.checked_machine" or "__tracebackhide__" in frame.f_globals
+
+
+def is_machinery(frame: FrameType) -> bool:
+    """Return whether `frame` belongs to the simulation itself, and not to the simulated code."""
+    module: str = frame.f_globals.get("__name__", "")
+    return module.startswith(_MACHINERY) and module != _SHOWN
+
+
+def is_of_no_interest(frame: FrameType) -> bool:
+    """Return whether `frame` is machinery, the stdlib's part in starting a thread, or the debugger itself."""
+    return is_machinery(frame) or frame.f_globals.get("__name__") in ("threading", "bdb")
+
+
+def is_inside_a_call_of_machinery(frame: Optional[FrameType]) -> bool:
+    """Return whether one of our functions has called machinery, which has then led to `frame`."""
+    callers = dropwhile(lambda each: not is_machinery(each), stack_of(frame))
+    return not all(map(is_of_no_interest, callers))

@@ -1,49 +1,14 @@
 """`s` in pdb goes on in the thread that runs next, and stops only in Raft. VS Code steps through an RPC."""
 
-import re
 import sys
 from itertools import groupby
 
 import pytest
 from processes import ROOT
 from terminals import Terminal
+from walks import BY_HAND, ELECTION, RAFT, TRACE, Walk
 
-from raft_threads.learn.simulation.worth_a_stop import OWN_WORK
-
-TRACE = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "--trace"]
-SIMULATED = "tests/cluster/test_section_5_2_elections_on_servers.py::"
-ELECTION = f"{SIMULATED}test_the_first_server_to_time_out_asks_the_others_and_they_answer"
-BY_HAND = "tests/cluster/test_turn_by_turn.py"
-RAFT = r"election|replication|sessions|state_machine|node|handlers|(election|peer|disk|apply)_thread"
-
-
-class Walk:
-    """The stops of a session: for each, the thread, the file and the function."""
-
-    def __init__(self, terminal):
-        self.terminal, self.stops, self._thread = terminal, [], "main"
-        self.first_prompt = self._note(terminal.prompt())
-
-    def type(self, command):
-        self._note(self.terminal.ask(command))
-        return self.stops[-1]
-
-    def until(self, command, function):
-        while self.type(command)[2] != function:
-            assert len(self.stops) < 500, self.stops
-
-    def _note(self, answer):
-        self._thread = [self._thread, *re.findall(r"^(\S+) at [\d.]+ s$", answer, re.MULTILINE)][-1]
-        self.stops += [(self._thread, *place) for place in re.findall(r"^> .*?(\w+)\.py\(\d+\)(\S+?)\(", answer, re.M)]
-        return answer
-
-    def passes(self, *steps):
-        """Return whether there were stops like "n1/peer-n2 vote_request", in this order."""
-        later = (f"{thread} {function}" for thread, _, function in self.stops)
-        return all(any(re.fullmatch(step, stop) for stop in later) for step in steps)
-
-    def is_only_in(self, files):
-        return all(re.fullmatch(files, file) for _, file, _ in self.stops)
+from raft_threads.learn.simulation.worth_a_stop import OWN_WORK, SLEEP_AND_WAKE
 
 
 @pytest.mark.parametrize("test", [ELECTION, f"{BY_HAND}::test_an_election"], ids=["simulated", "turn by turn"])
@@ -168,6 +133,6 @@ def test_step_into_of_vs_code_leads_through_a_whole_rpc():
 
 
 def test_the_functions_in_which_s_stops_exist():
-    for module, functions in OWN_WORK.items():
+    for module, functions in [*OWN_WORK.items(), *SLEEP_AND_WAKE.items()]:
         source = (ROOT / "raft_threads" / f"{module.replace('.', '/')}.py").read_text(encoding="utf-8")
         assert [name for name in functions.split() if f"def {name}(" not in source] == []

@@ -1,0 +1,50 @@
+"""Sessions with pdb in the recommended tests, and the stops that they make."""
+
+import re
+import sys
+
+TRACE = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "--trace"]
+SIMULATED = "tests/cluster/test_section_5_2_elections_on_servers.py::"
+ELECTION = f"{SIMULATED}test_the_first_server_to_time_out_asks_the_others_and_they_answer"
+BY_HAND = "tests/cluster/test_turn_by_turn.py"
+RULES = "election|replication|sessions|state_machine"
+RAFT = f"{RULES}|node|handlers|(election|peer|disk|apply)_thread|monitor|waiting_clients"
+
+
+class Walk:
+    """The stops of a session: for each, the thread, the file and the function."""
+
+    def __init__(self, terminal):
+        self.terminal, self.stops, self._thread = terminal, [], "main"
+        self.first_prompt = self._note(terminal.prompt())
+
+    def type(self, command):
+        self._note(self.terminal.ask(command))
+        return self.stops[-1]
+
+    def keys(self, keys):
+        """Type keys like "s s u n"; return the last stop."""
+        return [self.type(key) for key in keys.split()][-1]
+
+    @property
+    def line(self):
+        """The code at the present stop."""
+        return re.findall(r"^-> (.*)", self.answer, re.MULTILINE)[-1]
+
+    def until(self, command, function):
+        while self.type(command)[2] != function:
+            assert len(self.stops) < 500, self.stops
+
+    def _note(self, answer):
+        self.answer = answer
+        self._thread = [self._thread, *re.findall(r"^(\S+) at [\d.]+ s\b", answer, re.MULTILINE)][-1]
+        self.stops += [(self._thread, *place) for place in re.findall(r"^> .*?(\w+)\.py\(\d+\)(\S+?)\(", answer, re.M)]
+        return answer
+
+    def passes(self, *steps):
+        """Return whether there were stops like "n1/peer-n2 vote_request", in this order."""
+        later = (f"{thread} {function}" for thread, _, function in self.stops)
+        return all(any(re.fullmatch(step, stop) for stop in later) for step in steps)
+
+    def is_only_in(self, files):
+        return all(re.fullmatch(files, file) for _, file, _ in self.stops)
