@@ -132,14 +132,18 @@ def test_without_a_private_name_of_pytest_the_tests_run_in_one_process(tmp_path:
     assert done.returncode == 0 and " 2 passed in " in done.stdout, done.stdout
 
 
-@pytest.mark.parametrize("plugin", ["vscode_pytest", "teamcity.pytest_plugin"])
-def test_the_plugin_of_an_editor_gets_one_process(plugin: str, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("editor", ["VS Code", "PyCharm"])
+def test_the_plugin_of_an_editor_gets_one_process(editor: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """VS Code's plugin notes a test's file when the test starts, and needs that note to report the result."""
     monkeypatch.setattr(all_cores, "is_traced", lambda: False)
     monkeypatch.setattr(all_cores.threading, "active_count", lambda: 1)
     config = SimpleNamespace(getoption={"capture": "fd"}.get, pluginmanager=pytest.PytestPluginManager())
-    assert not all_cores.needs_one_process(config)
-    config.pluginmanager.register(ModuleType(plugin))
+    config.pluginmanager.register(ModuleType("teamcity.pytest_plugin"), "pytest-teamcity")
+    assert not all_cores.needs_one_process(config), "teamcity-messages is only installed"
+    if editor == "VS Code":
+        config.pluginmanager.register(ModuleType("vscode_pytest"))
+    else:
+        config._teamcityReporting = object()
     assert all_cores.needs_one_process(config)
 
 
