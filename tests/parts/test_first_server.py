@@ -114,6 +114,23 @@ def test_a_port_in_use_is_said_in_one_line(tmp_path: Path, monkeypatch: pytest.M
     assert os.listdir() == []
 
 
+def test_a_leader_without_followers_shows_its_uncommitted_entry(tmp_path: Path) -> None:
+    with watched_cluster(tmp_path) as cluster:
+        for name in NAMES:
+            cluster.start(name)
+        leader = cluster.put("x=1")
+        for name in set(NAMES) - {leader}:
+            cluster.kill(name)
+        answer = cluster.tell(leader, "x=5\nlog")
+    assert answer.endswith(":x=5") or answer.startswith("not known"), "on a busy machine, it may have been deposed"
+
+
+def test_a_server_that_is_alone_says_that_it_knows_of_no_leader(tmp_path: Path) -> None:
+    with watched_cluster(tmp_path) as cluster:
+        cluster.start("n1")
+        assert cluster.tell("n1", "x=5") == "not known to be committed: this server knows of no leader"
+
+
 def test_a_server_goes_on_while_its_log_is_printed(monkeypatch: pytest.MonkeyPatch) -> None:
     """A terminal can be slow. Without heartbeats from the leader, the others would start an election (§5.2)."""
     lock, printed = Lock(), []

@@ -53,7 +53,7 @@ def serve(server_class: Any, name: str, ports: Mapping[str, int]) -> None:
 
 
 def answer(server: Any, lines: SimpleQueue[str]) -> None:
-    """Answer each line. This thread may wait for a majority forever; the main thread still notices the end of input."""
+    """Answer each line. A command may wait for a majority forever, so it gets a thread, and `log` still works."""
     while True:
         line = lines.get()
         if line == "log":
@@ -62,10 +62,16 @@ def answer(server: Any, lines: SimpleQueue[str]) -> None:
             # Without the lock: while a slow terminal took all this, the server would send no heartbeats.
             print(" ".join(f"{entry.term}:{entry.command.decode()}" for entry in entries), flush=True)
         else:
-            print(
-                "committed" if server.put(line) else f"not known to be committed: {server.state.leader_id} leads",
-                flush=True,
-            )
+            putting = Thread(target=_put, args=[server, line], daemon=True)
+            putting.start()
+            putting.join(1)  # so that commands keep their order
+
+
+def _put(server: Any, command: str) -> None:
+    is_committed = server.put(command)
+    leader = server.state.leader_id
+    why = f"{leader} leads" if leader else "this server knows of no leader"
+    print("committed" if is_committed else f"not known to be committed: {why}", flush=True)
 
 
 class FirstCluster:

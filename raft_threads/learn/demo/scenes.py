@@ -92,6 +92,7 @@ def partition(show: Show) -> None:
     )
     before = cluster.status_of(leader)
     cluster.partition(minority, majority)
+    mark = cluster.recorder.mark()
     client = cluster.begin(lambda: cluster.execute(put_command("lost", "1"), leader))
 
     def has_command_or_is_deposed() -> bool:
@@ -99,6 +100,8 @@ def partition(show: Show) -> None:
         return status.last_log_index > before.last_log_index or status.role != Role.LEADER.value
 
     cluster.run_until(has_command_or_is_deposed, f"{leader} appends the command")
+    for appended in cluster.recorder.events(events.EntriesAppended, leader, mark):
+        stage.note(leader, appended.words().sentence)
     cluster.wait_for_leader_of(majority)
     for number in range(1, 4):
         cluster.put("x", str(number))

@@ -481,3 +481,8 @@ def test_a_pause_ends_when_the_pager_is_closed_although_nothing_is_printed() -> 
 def test_in_a_partition_the_leader_of_the_minority_gets_a_command_and_loses_it(say) -> None:
     during, _, after = say("run_demo.py partition --clock virtual --pace fast").out.partition("The partition heals")
     assert "(1 lost=1)" in during and "deletes entry 2" in after
+
+
+@pytest.mark.parametrize("scenario", ["story", "partition"])
+def test_a_line_shows_that_the_old_leader_appends_the_command_that_it_will_lose(say, scenario: str) -> None:
+    assert re.search(r" n\d  appends .*lost=1", say(f"run_demo.py {scenario} --clock virtual --pace fast").out)
