@@ -23,11 +23,13 @@ from raft_threads.state_machine import append_command, increment_command
 
 RELEASED = Path(__file__).resolve().parent.parent / "released"
 BEFORE_A_SNAPSHOT, FORMAT_2, FORMAT_3 = "format-2-before-a-snapshot", "format-2", "format-3"
-OF_0_4, OF_0_5 = "format-3-of-0.4.0", "format-3-of-0.5.0"
-DIRECTORIES = [BEFORE_A_SNAPSHOT, FORMAT_2, FORMAT_3, OF_0_4, OF_0_5]
+OF_LATER_RELEASES = [f"format-3-of-0.{minor}.0" for minor in (4, 5, 6)]
+DIRECTORIES = [BEFORE_A_SNAPSHOT, FORMAT_2, FORMAT_3, *OF_LATER_RELEASES]
 # Each directory's keys and values, and commands that its sessions remember: client, command, answer.
 FIRST_ITEMS = {"colour": "blue", "counter": "3"}
 FIRST_ANSWERS = [(4, increment_command("counter", 3), b'{"ok":true,"value":"3"}')]
+LATER_ITEMS = {"a": "1x", "grüße": "two\nlines"}
+LATER_ANSWERS = [(8, append_command("a", "x"), b'{"ok":true}')]
 ITEMS = {
     "two words": "a line\nand another, 100%\r é",
     "counter": "16",
@@ -67,8 +69,7 @@ def test_term_vote_and_every_entry_are_there(name: str, tmp_path: Path) -> None:
         (BEFORE_A_SNAPSHOT, FIRST_ITEMS, FIRST_ANSWERS),
         (FORMAT_2, ITEMS, ANSWERS),
         (FORMAT_3, ITEMS, ANSWERS),
-        (OF_0_5, {"a": "1x", "grüße": "two\nlines"}, [(8, append_command("a", "x"), b'{"ok":true}')]),
-        (OF_0_4, {"a": "1x", "grüße": "two\nlines"}, [(8, append_command("a", "x"), b'{"ok":true}')]),
+        *[(name, LATER_ITEMS, LATER_ANSWERS) for name in OF_LATER_RELEASES],
     ],
 )
 def test_its_server_has_every_key_and_session_and_goes_on_to_serve(
