@@ -28,7 +28,7 @@ LAUNCH = json.loads((ROOT / ".vscode" / "launch.json").read_text())["configurati
 def without_what_changes(answer: str) -> str:
     """Return an answer without line numbers, which every change of the code moves, and without pytest's own lines."""
     answer = re.sub(r"^>{3,} PDB .* >{3,}$", "", answer, flags=re.MULTILINE)
-    return re.sub(r"(?<=\.py)(\(\d+\)|:\d+)", "", answer)
+    return re.sub(r"(?<=\.py)(\([\d.]+\)|:\d+)", "", answer)
 
 
 def session(command: str, text: str):
