@@ -258,6 +258,8 @@ FORMER_CONTENTS = {
     "server.operations.take_snapshot": "server.operations.snapshot.take_snapshot",
     "server.operations.transfer_leadership": "server.operations.transfer.transfer_leadership",
     "server.operations.wait_for_next_leader": "server.operations.transfer.wait_for_next_leader",
+    "server.process.raft_server.LockOfAnotherProcess": "server.process.forks.LockOfAnotherProcess",
+    "server.process.raft_server.is_held": "server.process.ctrl_c.is_held",
     "server.safeguards.*": "server.safeguards.impossible_messages.*",
     "server.safeguards.has_lost_entries": "server.safeguards.impossible_messages.has_lost_entries",
     "server.waiting_clients.*": "server.network.client_messages.*",
@@ -274,7 +276,10 @@ FORMER_CONTENTS = {
 _FORMER_METHODS = {
     "server.monitor.Monitor.give_up_change": "server.peers.give_up_change",
     "server.monitor.Monitor.hears_from_leader": "server.peers.hears_from_leader",
+    "server.monitor.Monitor.link_peers": "server.monitor.link_peers",
     "server.monitor.Monitor.oversleeping": "server.monitor.Monitor.sleepers_with_work",
+    "server.monitor.Monitor.peer_thread_ended": "server.peers.peer_thread_ended",
+    "server.monitor.Monitor.refuse_unless_leader": "server.peers.refuse_unless_leader",
 }
 
 # What releases offered, and nothing of today uses.
@@ -322,6 +327,27 @@ def _method_that_calls(function: str) -> Callable[..., Any]:
     return lambda self, *arguments, **named: _resolve(function)(self, *arguments, **named)
 
 
+def _of_each_connection(field: str) -> property:
+    """Return what RpcServer once kept in a dictionary by connection."""
+    return property(lambda port: {each: getattr(known, field) for each, known in port.connections.open.copy().items()})
+
+
+def _after_each_step(monitor: Any) -> Any:
+    """Return a list of functions that `react` calls. Only a program that asks for it pays for it."""
+    if "follow_ups" not in vars(monitor):
+        monitor.follow_ups = [monitor.follow_members]
+        monitor.follow_members = lambda: [follow_up() for follow_up in monitor.follow_ups]
+    return monitor.follow_ups
+
+
+_FORMER_MEMBERS = {
+    **{name: _method_that_calls(function) for name, function in _FORMER_METHODS.items()},
+    "server.monitor.Monitor.after_each_step": property(_after_each_step),
+    "server.network.rpc_server.RpcServer.deadlines": _of_each_connection("deadline"),
+    "server.network.rpc_server.RpcServer.working_since": _of_each_connection("working_since"),
+}
+
+
 def had_other_names(former: str) -> bool:
     """Return whether the module `former` had a name that its successor lacks."""
     return any(name.rpartition(".")[0] == former for name in FORMER_CONTENTS)
@@ -331,10 +357,10 @@ def add_names_of(former: str, module: Any) -> None:
     """Let `module` find what only the module `former` had, if there is such a name."""
     if had_other_names(former):
         vars(module).setdefault("__getattr__", names_of(former))
-    for name, function in _FORMER_METHODS.items():
-        module_name, class_name, method = name.rsplit(".", 2)
+    for name, member in _FORMER_MEMBERS.items():
+        module_name, class_name, attribute = name.rsplit(".", 2)
         if module_name == former:
-            setattr(getattr(module, class_name), method, _method_that_calls(function))
+            setattr(getattr(module, class_name), attribute, member)
 
 
 def find_former_names() -> None:

@@ -1,15 +1,23 @@
-"""What a server concludes from its peers' answers (§6): whether it has a leader, and that a new server is no use.
+"""What a server knows of the other servers: who leads (§5.1), and which peers come and go (§6).
 
-`membership.py` has the rules, and `Monitor.link_peers` starts the threads. Call everything here with the lock held.
+`membership.py` has the rules, and `monitor.link_peers` starts the threads. Call everything here with the lock held.
 """
 
 from __future__ import annotations
 
 from raft_threads import extensions, membership
 from raft_threads.server.events.events import MembershipChangeGivenUp
-from raft_threads.server.monitor import Monitor
-from raft_threads.server.network.client_messages import NotExecuted
+from raft_threads.server.monitor import Monitor, Worker, link_peers
+from raft_threads.server.network.client_messages import NotExecuted, NotLeader
 from raft_threads.state import Role
+
+
+def refuse_unless_leader(monitor: Monitor) -> None:
+    """Raise NotLeader, which names the leader, unless this server accepts commands (§5.1)."""
+    if monitor.stopping:
+        raise NotLeader(None, monitor.waiting.why_stopped)
+    if not extensions.takes_commands(monitor.state):
+        raise NotLeader(monitor.state.extensions.transfer_target or monitor.state.leader_id)
 
 
 def hears_from_leader(monitor: Monitor) -> bool:
@@ -29,3 +37,13 @@ def give_up_change(monitor: Monitor, reason: str) -> None:
     monitor.emitter.emit(MembershipChangeGivenUp, reason=reason)
     monitor.waiting.end_change(NotExecuted(reason))
     monitor.react()
+
+
+def peer_thread_ended(monitor: Monitor, thread: Worker, peer: str) -> None:
+    """Forget the thread of a removed peer. Start another one if the peer was added back in the meantime."""
+    monitor.workers.remove(thread)
+    if monitor.peers.get(peer) is thread:
+        del monitor.peers[peer], monitor.answered_at[peer]
+        monitor.unreachable.pop(peer, None)
+        monitor.lost_entries.discard(peer)
+        link_peers(monitor)

@@ -16,7 +16,7 @@ from raw_sockets import PATIENCE, RawClient, line
 import raft_threads
 from raft_threads.configuration import Member
 from raft_threads.server.network.rpc_server import RpcServer
-from raft_threads.server.process import raft_server
+from raft_threads.server.process import stopping
 
 PACKAGE = str(Path(raft_threads.__file__).parent)
 
@@ -177,7 +177,7 @@ def test_stop_returns_in_the_thread_of_a_connection(tmp_path, monkeypatch):
 
 
 def test_two_state_machines_may_each_stop_the_others_server(tmp_path, monkeypatch):
-    monkeypatch.setattr("raft_threads.server.process.raft_server._DEADLOCK_CHECK_AFTER", 0.01)
+    monkeypatch.setattr("raft_threads.server.process.stopping._DEADLOCK_CHECK_AFTER", 0.01)
     both_apply = threading.Barrier(2, timeout=PATIENCE)
 
     def stop_the_other(self, command):
@@ -195,11 +195,11 @@ def test_two_state_machines_may_each_stop_the_others_server(tmp_path, monkeypatc
 
 @pytest.mark.parametrize("thread", ["apply", "a connection"])
 def test_a_thread_of_one_server_that_stops_a_slow_other_one_waits_for_it(tmp_path, monkeypatch, thread):
-    monkeypatch.setattr("raft_threads.server.process.raft_server._DEADLOCK_CHECK_AFTER", 0.0)
+    monkeypatch.setattr("raft_threads.server.process.stopping._DEADLOCK_CHECK_AFTER", 0.0)
     began, may_end = threading.Event(), threading.Event()
     checks = []
-    may_be_waited_for = raft_server._may_be_waited_for
-    monkeypatch.setattr(raft_server, "_may_be_waited_for", lambda: checks.append(may_be_waited_for()) or checks[-1])
+    may_be_waited_for = stopping._may_be_waited_for
+    monkeypatch.setattr(stopping, "_may_be_waited_for", lambda: checks.append(may_be_waited_for()) or checks[-1])
     slow = counter_with(apply=lambda self, command: began.set() or (may_end.wait(PATIENCE) and b""))
     stopper = counter_with(apply=lambda self, command: first.stop() or str(may_end.is_set()).encode())
     with serving(tmp_path / "a", slow) as (first, one), serving(tmp_path / "b", stopper) as (second, other):
@@ -220,7 +220,7 @@ def test_a_thread_of_one_server_that_stops_a_slow_other_one_waits_for_it(tmp_pat
 
 @pytest.mark.parametrize("is_logging", [False, True])
 def test_stop_waits_for_a_slow_state_machine_however_long_it_takes(tmp_path, monkeypatch, is_logging):
-    monkeypatch.setattr("raft_threads.server.process.raft_server._DEADLOCK_CHECK_AFTER", 0.0)
+    monkeypatch.setattr("raft_threads.server.process.stopping._DEADLOCK_CHECK_AFTER", 0.0)
     began, may_end = threading.Event(), threading.Event()
     slow = counter_with(apply=lambda self, command: began.set() or (may_end.wait(PATIENCE) and b""))
     with serving(tmp_path, slow) as (server, client):

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from typing import Optional
 
 from raft_threads import replication
+from raft_threads.server import peers
 from raft_threads.server.monitor import Monitor
 from raft_threads.server.network.client_messages import NotExecuted, OutcomeUnknown
 from raft_threads.server.waiting_clients import Proposal
@@ -20,7 +21,7 @@ def propose_many(monitor: Monitor, commands: Sequence[bytes], timeout: float) ->
     deadline = monitor.now() + timeout
     proposals: list[Proposal] = []
     with monitor.lock:
-        monitor.refuse_unless_leader()
+        peers.refuse_unless_leader(monitor)
         term = monitor.state.current_term
         _append_slice(monitor, commands, proposals)
     obstacle = None

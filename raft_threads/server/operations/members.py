@@ -7,12 +7,12 @@ from typing import Callable, Optional
 from raft_threads import membership
 from raft_threads.configuration import Configuration, Members
 from raft_threads.membership import ChangeRefused
+from raft_threads.server import peers
 from raft_threads.server.monitor import Monitor
 from raft_threads.server.network.client_messages import NotExecuted, OutcomeUnknown
 from raft_threads.server.network.transport import REFUSED_US
 from raft_threads.server.operations.majority_check import MajorityCheck, Probe
 from raft_threads.server.operations.member_lists import CHANGE_UNDER_WAY
-from raft_threads.server.peers import give_up_change
 from raft_threads.server.waiting_clients import WakeUp
 from raft_threads.state import Role, State
 
@@ -60,7 +60,7 @@ def _wait_for_first_commit(monitor: Monitor, deadline: float) -> None:
         has_committed = state.log.term_at(state.commit_index) == state.current_term
         return has_committed or membership.latest_configuration_is_committed(state) or state.role is not Role.LEADER
 
-    monitor.refuse_unless_leader()
+    peers.refuse_unless_leader(monitor)
     if not monitor.wait_until(knows, deadline) and not monitor.stopping:
         raise NotExecuted("the cluster has not changed: no majority has stored the new leader's first entry yet")
 
@@ -76,10 +76,10 @@ def _begin_change(
     if check is not None:
         check.probe_new_addresses()
     with monitor.lock:
-        monitor.refuse_unless_leader()
+        peers.refuse_unless_leader(monitor)
         if check is not None:
             objection = check.objection(have_caught_up=False)
-            monitor.refuse_unless_leader()  # the roll call has released the lock
+            peers.refuse_unless_leader(monitor)  # the roll call has released the lock
             if objection is not None:
                 raise NotExecuted(objection)
         if based_on not in (None, monitor.state.configuration):
@@ -112,7 +112,7 @@ def _check_again(monitor: Monitor, change: WakeUp, check: MajorityCheck) -> None
             monitor.waiting.change_needs_check = False
             monitor.react()
         else:
-            give_up_change(monitor, objection)
+            peers.give_up_change(monitor, objection)
 
 
 def _wait_for_learners(
@@ -132,7 +132,7 @@ def _wait_for_learners(
             lacking = _what_learners_lack(monitor)
             is_rejected = REFUSED_US in lacking and monitor.now() >= rejection_counts_at
             if is_rejected or monitor.now() >= deadline:
-                give_up_change(monitor, f"the cluster has not changed: {lacking}")
+                peers.give_up_change(monitor, f"the cluster has not changed: {lacking}")
             elif has_left:
                 _give_up_if_never_answered(monitor, "the client has left")
 
@@ -159,7 +159,9 @@ def _give_up_if_never_answered(monitor: Monitor, occasion: str) -> None:
     state = monitor.state
     silent = [name for name in _lagging(state) if name not in state.reads.answered]  # any answer is noted there
     if silent:
-        give_up_change(monitor, f"the cluster has not changed: no answer from {', '.join(silent)}, and {occasion}")
+        peers.give_up_change(
+            monitor, f"the cluster has not changed: no answer from {', '.join(silent)}, and {occasion}"
+        )
 
 
 def _stop_waiting_for(monitor: Monitor, change: WakeUp) -> None:
@@ -168,5 +170,5 @@ def _stop_waiting_for(monitor: Monitor, change: WakeUp) -> None:
         if monitor.waiting.change is not change:
             return
         if monitor.state.catch_up is not None:
-            give_up_change(monitor, "the cluster has not changed: the request was interrupted")
+            peers.give_up_change(monitor, "the cluster has not changed: the request was interrupted")
         monitor.waiting.change = None

@@ -7,6 +7,7 @@ from typing import Callable, Optional
 
 from raft_threads import extensions, reads
 from raft_threads.extensions import TransferRefused
+from raft_threads.server import peers
 from raft_threads.server.events.events import TransferBegan, TransferGivenUp
 from raft_threads.server.monitor import Monitor
 from raft_threads.server.network.client_messages import NotExecuted, OutcomeUnknown
@@ -20,7 +21,7 @@ def transfer_leadership(monitor: Monitor, target: Optional[str], timeout: float)
     """Hand leadership over (Diss. §3.10)."""
     state, deadline = monitor.state, monitor.now() + timeout
     with monitor.lock:
-        monitor.refuse_unless_leader()
+        peers.refuse_unless_leader(monitor)
         term = state.current_term
         chosen = _hand_over(monitor, target or _best_follower_that_answers(monitor, deadline), deadline)
         if monitor.stopping:
@@ -44,7 +45,7 @@ def _best_follower_that_answers(monitor: Monitor, deadline: float) -> Optional[s
         return max(followers, key=lambda server: state.match_index[server], default=None)
 
     answering = roll_call(monitor, lambda answering: best_except(monitor.unreachable) in {None, *answering}, deadline)
-    monitor.refuse_unless_leader()
+    peers.refuse_unless_leader(monitor)
     return best_except(set(state.configuration.servers) - answering)
 
 

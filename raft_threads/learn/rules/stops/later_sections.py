@@ -225,7 +225,7 @@ STOPS = (
     Stop(
         "S8.2",
         "test_a_follower_rejects_a_command_and_names_the_leader",
-        "self.state.role; self.state.leader_id",
+        "monitor.state.role; monitor.state.leader_id",
         "n2 is a follower, so it raises NotLeader before it appends anything. The error names n1, whose AppendEntries "
         "n2 has seen, so the client knows where to go next.",
     ),
