@@ -97,6 +97,24 @@ def test_after_ctrl_c_in_a_change_its_new_servers_no_longer_catch_up(monkeypatch
         assert bench.node.state.catch_up is None
 
 
+def test_after_ctrl_c_while_the_threads_of_a_new_server_start_they_end_and_the_leader_goes_on(monkeypatch):
+    start, started = threading.Thread.start, []
+
+    def start_and_interrupt(thread):
+        start(thread)
+        started.append(thread)
+        raise KeyboardInterrupt
+
+    with Bench() as bench:
+        bench.lead()
+        with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
+            patch.setattr(threading.Thread, "start", start_and_interrupt)
+            bench.node.change_members(tuple(Member(f"n{number}") for number in (1, 2, 3, 4)), PATIENCE)
+        started[0].join(PATIENCE)
+        assert started[0].name == "n1/peer-n4" and not started[0].is_alive()
+        assert bench.node.failure is None and bench.node.submit(b"x").index == 2
+
+
 # `stop`
 
 PROGRAM = """

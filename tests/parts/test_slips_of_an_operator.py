@@ -4,7 +4,7 @@ import json
 import shutil
 import socket
 import threading
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, nullcontext
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -17,6 +17,7 @@ from raw_sockets import PATIENCE, free_addresses
 from raft_threads import SERVER_OPTIONS, Client, NotExecuted, OutcomeUnknown, RaftServer
 from raft_threads.cli.programs import main
 from raft_threads.configuration import Member
+from raft_threads.learn.simulation.cluster import SimulatedCluster, address_of
 from raft_threads.server.network.addresses import format_cluster
 from raft_threads.server.network.client_messages import Change
 from raft_threads.server.network.connection import CannotConnect
@@ -90,6 +91,39 @@ def test_a_server_that_has_moved_counts_for_the_majority_at_its_new_address(tmp_
         with joining(tmp_path / "n2", "n2", cluster["n2"]):
             client.change_members(Change.SET, format_cluster(cluster).split(","))
             assert client.execute(b"count") == b"2"
+
+
+@pytest.mark.parametrize("other", ["n1", "n4"])
+def test_a_mistyped_port_is_harmless_only_if_all_new_members_have_the_first_list(tmp_path, monkeypatch, other):
+    """n1 to n3 also try the addresses that they were started with. n4 would never find n2, so neither could lead."""
+    monkeypatch.setattr(
+        "raft_threads.server.operations.majority_check.ROLL_CALL_TIMEOUT", PATIENCE if other == "n1" else 0.3
+    )
+    cluster = free_addresses("n1", "n2", "n3")
+    everyone = {**cluster, **free_addresses("n4")}
+    with led_by_n1(tmp_path, cluster), joining(tmp_path / "n4", "n4", everyone["n4"]):
+        with Client(cluster, timeout=PATIENCE) as client:
+            client.change_members(Change.ADD, [f"n4={everyone['n4']}"])
+            mistyped = [f"{other}={everyone[other]}", f"n2={free_addresses('n2')['n2']}"]
+            with pytest.raises(NotExecuted, match="check the addresses") if other == "n4" else nullcontext():
+                client.change_members(Change.SET, mistyped)
+            assert client.execute(b"count") == b"1"
+
+
+def test_a_change_that_runs_out_of_time_while_all_servers_run_does_not_blame_them():
+    """Each timeout is a millisecond longer, so some end just after n4 has caught up."""
+    said = set()
+    for milliseconds in range(1, 16):
+        with SimulatedCluster(
+            ["n1", "n2", "n3", "n4"], bootstrap=["n1", "n2", "n3"], options=SERVER_OPTIONS
+        ) as cluster:
+            n1 = cluster.node(cluster.elect("n1"))
+            cluster.put("x", "1")
+            try:
+                n1.change_members((Member("n4", address_of("n4")), *n1.members().members[:2]), milliseconds / 1000)
+            except (NotExecuted, OutcomeUnknown) as error:
+                said.add(str(error))
+    assert any("the time was up before n4" in each for each in said) and "first start" not in str(said), said
 
 
 @pytest.mark.parametrize("moved", [["n2"], ["n2", "n3"]])

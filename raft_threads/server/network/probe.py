@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from contextlib import closing, suppress
 from typing import Callable, Optional
 
 from raft_threads.configuration import Member
 from raft_threads.messages import AppendEntries, AppendEntriesReply
-from raft_threads.server.network.addresses import Address, parse_address
+from raft_threads.server.network.addresses import parse_address
 from raft_threads.server.network.connection import CannotConnect, ConnectionLost, connect
 from raft_threads.server.network.keys import ClusterKey
 from raft_threads.server.network.tcp_transport import hello_to
@@ -18,28 +17,18 @@ from raft_threads.server.storage.interface import ClusterIdentity
 class AddressProbe:
     """Uses a connection of its own, so that a wrong address does not keep the leader from sending its heartbeats."""
 
-    def __init__(
-        self,
-        cluster: str,
-        given: Mapping[str, Address],
-        identity: Callable[[], ClusterIdentity],
-        key: Optional[ClusterKey],
-    ) -> None:
+    def __init__(self, cluster: str, identity: Callable[[], ClusterIdentity], key: Optional[ClusterKey]) -> None:
         self._cluster = cluster
-        self._given = given
         self._identity = identity
         self._key = key
 
-    def accepts(self, member: Member, heartbeat: AppendEntries, timeout: float) -> bool:
-        """Return whether `member` accepts `heartbeat` at an address that we would try after the change.
-
-        That is its new address, or the one in the list that this server was started with (`peer_addresses.py`).
-        """
+    def accepts(self, member: Member, heartbeat: AppendEntries, timeout: float) -> Optional[bool]:
+        """Return whether `member` accepts `heartbeat` at its address; None if it does not answer there."""
+        if timeout <= 0:
+            return None
         hello = hello_to(member.id, heartbeat.leader_id, self._cluster, self._identity())
-        for address in (parse_address(member.address), self._given.get(member.id)):
-            if address is None or timeout <= 0:
-                continue
-            with suppress(CannotConnect, ConnectionLost), closing(connect(hello, self._key, address, timeout)) as link:
-                reply = link.exchange(heartbeat, timeout)
-                return isinstance(reply, AppendEntriesReply) and reply.success
-        return False
+        address = parse_address(member.address)
+        with suppress(CannotConnect, ConnectionLost), closing(connect(hello, self._key, address, timeout)) as link:
+            reply = link.exchange(heartbeat, timeout)
+            return isinstance(reply, AppendEntriesReply) and reply.success
+        return None

@@ -17,9 +17,9 @@ from raft_threads.state import Role, State
 
 # For how many seconds a server may be silent before it counts as down.
 ROLL_CALL_TIMEOUT = 2.0
-# Sends a heartbeat to a server at a new address, and returns whether the server accepts it within some seconds. A node
-# has none if its transport finds servers by their ids alone.
-Probe = Callable[[Member, AppendEntries, float], bool]
+# Sends a heartbeat to a server at a new address, and returns whether the server accepts it, or None if it is silent for
+# some seconds. A node has no probe if its transport finds servers by their ids alone.
+Probe = Callable[[Member, AppendEntries, float], Optional[bool]]
 
 
 def roll_call(monitor: Monitor, is_enough: Callable[[set[str]], bool], deadline: float) -> set[str]:
@@ -46,13 +46,18 @@ def roll_call(monitor: Monitor, is_enough: Callable[[set[str]], bool], deadline:
 class MajorityCheck:
     """Finds out whether a change to `new_members` would cost the cluster a majority."""
 
-    def __init__(self, monitor: Monitor, new_members: Members, deadline: float, probe: Optional[Probe]) -> None:
+    def __init__(
+        self, monitor: Monitor, new_members: Members, deadline: float, probe: Optional[Probe], listed: Configuration
+    ) -> None:
         self._monitor = monitor
         self._state = monitor.state
         self._new = Configuration(new_members)
         self._deadline = deadline
         self._probe = probe
-        self._found: dict[Member, bool] = {}  # whether a server has answered at its new address
+        # A server also tries the addresses that it was started with, which for us are `listed`. But a server that is
+        # not on our list was started with another one, and might never find the others.
+        self._fallback = listed.addresses if set(self._new.servers) <= set(listed.servers) else {}
+        self._found: dict[Member, Optional[bool]] = {}  # whether a server has answered at its new address
 
     def probe_new_addresses(self) -> None:
         """Look for the servers that get a new address. Call this first, without the lock."""
@@ -66,6 +71,8 @@ class MajorityCheck:
         for member, heartbeat in heartbeats.items():
             timeout = min(ROLL_CALL_TIMEOUT, for_all_probes / len(heartbeats)) / 2
             self._found[member] = self._probe(member, heartbeat, timeout)
+            if self._found[member] is None and member.id in self._fallback:
+                self._found[member] = self._probe(Member(member.id, self._fallback[member.id]), heartbeat, timeout)
 
     def objection(self, have_caught_up: bool) -> Optional[str]:
         """Return why the change must not be appended, if it must not. Call this with the lock held.
@@ -112,6 +119,9 @@ class MajorityCheck:
     def _why_no_majority(self, lacking: Configuration, running: set[str]) -> str:
         new_address = dict(self._moved())
         down = [server for server in lacking.servers if server not in running]
+        suspects = {*new_address, *self._monitor.unreachable, *self._monitor.lost_entries}
+        if self._monitor.now() >= self._deadline and suspects.isdisjoint(down):
+            return f"the cluster has not changed: the time was up before {', '.join(down)} answered"
         silent = [f"{server} at {new_address[server]}" if server in new_address else server for server in down]
         advice = "check the addresses" if new_address.keys() & down else f"first start or remove {', '.join(down)}"
         return (

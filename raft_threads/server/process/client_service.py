@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import Optional
 
 from raft_threads.configuration import Configuration
+from raft_threads.entry_format import BadCommand
 from raft_threads.server.network.addresses import Address
 from raft_threads.server.network.client_messages import (
     MACHINE_FAILED,
@@ -66,12 +67,12 @@ class ClientService:
             return self._answer_other(request)
         except NotLeader as error:
             return Refusal(error.outcome, str(error), error.leader_id, self._address_of(error.leader_id))
-        except QueryFailed as error:  # clients retry after a Refusal, but not after an error
+        except (QueryFailed, BadCommand) as error:  # clients retry after a Refusal, but not after an error
             raise RequestRefused(str(error)) from error
         except NoResult as error:
             return Refusal(error.outcome, str(error))
-        except ValueError as error:
-            raise RequestRefused(str(error)) from error
+        except ValueError as error:  # an observer may raise one after the append
+            return Refusal(OutcomeUnknown.outcome, f"the server has failed with {error!r}")
 
     def _answer_other(self, request: Message) -> Message:
         """Answer a request that is no command: those of §8 first, then those of operators."""

@@ -89,7 +89,7 @@ class RaftServer:
             self.listens_at = transport.listens_at
             wrapped = wrap_transport(transport)
             # We can't know how another transport finds its peers, so we try new addresses only for our own.
-            probe = AddressProbe(cluster, addresses, identity, key).accepts if wrapped is transport else None
+            probe = AddressProbe(cluster, identity, key).accepts if wrapped is transport else None
             self.node: Node = InterruptibleNode(
                 server,
                 Configuration() if join else configuration_at(addresses),
@@ -101,6 +101,7 @@ class RaftServer:
                 runtime=runtime,
                 observers=observers,
                 probe=probe,
+                listed=configuration_at(addresses),
             )
             self._directory_thread = DirectoryThread(self.node.monitor, self.node.disk, storage)
             self._clients = ClientService(self.node, addresses, transport.peers)
