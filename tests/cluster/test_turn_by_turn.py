@@ -1,7 +1,7 @@
 """Start here. In these tests you are the scheduler: each `cluster.turn` lets one thread of one server do its work.
 
 The servers are real `Node`s, but their threads never start, and an RPC is a plain call. So step into a turn, with `s`
-in pdb or F11 in VS Code, and you are in Raft. The tests are in the order of the paper.
+in pdb or F11 in VS Code, and you reach the rules. The tests are in the order of the paper.
 """
 
 import pytest

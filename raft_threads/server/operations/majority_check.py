@@ -44,7 +44,7 @@ def roll_call(monitor: Monitor, is_enough: Callable[[set[str]], bool], deadline:
 
 
 class MajorityCheck:
-    """Finds out whether a change to `new_members` would cost the cluster a majority."""
+    """Finds out whether a change to `new_members` would leave too few running servers for a majority."""
 
     def __init__(
         self, monitor: Monitor, new_members: Members, deadline: float, probe: Optional[Probe], listed: Configuration

@@ -160,6 +160,8 @@ def _repeats_of_write(cluster: Cluster, key: Any, value: Any) -> tuple[list[str]
     if retries:
         question = "Does a retry keep the name of the first try, and does the state machine remember names?"
         return [*retries, question], ["S8.5", "S8.4"]
+    # A value also comes back if a follower appends entries that it already has, and later leads. No leader has appended
+    # that copy in its own term, so it is no retry.
     copies = [place for place in entries_that_write(cluster.messages.inherited, key, value) if place not in created]
     if created and copies:
         moved = f"The write of {value} is {_places(created)}, but a later leader has it as {_places(copies)}."
