@@ -16,6 +16,7 @@ from raft_threads.learn.diagrams.log_drawing import Row, draw_rows
 from raft_threads.learn.explore import section_8
 from raft_threads.learn.explore.model import Cluster, Fate, Step
 from raft_threads.learn.explore.outside_state import SECTIONS
+from raft_threads.learn.explore.safety import View
 from raft_threads.learn.explore.search import Run
 from raft_threads.learn.explore.section_5 import Act, Rpc, Server
 from raft_threads.learn.simulation.watchdog import DoesNotReturn
@@ -171,33 +172,37 @@ def _answer(rpc: Rpc) -> str:
 
 def _changes(old: Server, new: Server, is_receiver: bool) -> list[str]:
     """Return what a server has done that matters."""
-    before, after = old.view(), new.view()
-    gone = [entry for entry in before.log if entry not in after.log]
-    appended = [entry for entry in after.log if entry not in before.log and not is_receiver]
-    configurations = [entry for entry in appended if entry.kind == CONFIGURATION]
+    appended = [] if is_receiver else _without(new.whole_log(), old.whole_log())
     has_led = new.leads or bool(appended)  # a leader that is removed may step down within the step (§6)
-    committed = after.committed[len(before.committed) :]
-    ahead_of_commitment = [entry for entry in after.applied[len(before.applied) :] if entry not in after.committed]
-    # One step may commit a configuration and then append the next, so "appends" has a place on each side of "commits".
     happens = {
-        "becomes leader": has_led and not (old.leads and before.term == after.term),
+        "becomes leader": has_led and not (old.leads and old.state.current_term == new.state.current_term),
         "steps down": (old.leads or has_led) and not new.leads,
+        **_changes_of_log(old.view(), new.view(), appended),
+        "answers the read": new.leads and _reads_ended(new) > _reads_ended(old),
+    }
+    # A message deposes its receiver at once. A leader that is removed steps down at the end.
+    return _those_that(happens) if is_receiver else sorted(_those_that(happens), key="steps down".__eq__)
+
+
+def _changes_of_log(before: View, after: View, appended: list[LogEntry]) -> dict[str, object]:
+    gone = _without(before.log, after.log)
+    configurations = [entry for entry in appended if entry.kind == CONFIGURATION]
+    committed = after.committed[len(before.committed) :]
+    ahead_of_commitment = _without(after.applied[len(before.applied) :], after.committed)
+    # One step may commit a configuration and then append the next, so "appends" has a place on each side of "commits".
+    return {
         f"deletes {_entries(gone)}": gone,
         **{f"appends {_configuration(entry)}": True for entry in configurations if entry in committed},
         f"commits {_entries(committed)}": committed,
-        **{f"appends {_configuration(entry)}": True for entry in configurations if entry not in committed},
+        **{f"appends {_configuration(entry)}": True for entry in _without(configurations, committed)},
         f"applies {_entries(ahead_of_commitment)}": ahead_of_commitment,
-        "answers the read": new.leads and _reads_ended(new) > _reads_ended(old),
     }
-    changes = [text for text in happens if happens[text]]
-    # A message deposes its receiver at once. A leader that is removed steps down at the end.
-    return changes if is_receiver else sorted(changes, key="steps down".__eq__)
 
 
 def _losses(old: Server, new: Server) -> list[str]:
     """Return what a restart has cost a server, although Fig. 2 calls it persistent; and what it believes since."""
     before, after = old.state, new.state
-    gone = [entry for entry in old.whole_log() if entry not in new.whole_log()]
+    gone = _without(old.whole_log(), new.whole_log())
     committed = new.view().committed[len(old.view().committed) :]
     happens = {
         f"falls back to term {after.current_term}": after.current_term < before.current_term,
@@ -205,7 +210,15 @@ def _losses(old: Server, new: Server) -> list[str]:
         f"loses {_entries(gone)}": gone,
         f"commits {_entries(committed)}": committed,
     }
+    return _those_that(happens)
+
+
+def _those_that(happens: dict[str, object]) -> list[str]:
     return [text for text in happens if happens[text]]
+
+
+def _without(entries: Sequence[LogEntry], others: Sequence[LogEntry]) -> list[LogEntry]:
+    return [entry for entry in entries if entry not in others]
 
 
 def _reads_ended(server: Server) -> int:
