@@ -174,7 +174,7 @@ def test_right_and_wrong_are_told_apart_whatever_else_is_in_the_copy(monkeypatch
         said[solution] = checked(RULE)
     assert [passed for passed, _ in said.values()] == [False, False, True], said
     wrong = said["    return True\n"][1]
-    assert re.search(r"^1\. .*: RED, \d failed, .*\n      test_.*\n         (?:AssertionError: )?assert ", wrong)
+    assert re.search(r"^1\. .*: RED, \d failed, .*\n      test_.*\n         assert .*\n         .*assert ", wrong)
     written = re.escape(quote(f"--written={Path('copy').absolute()}"))
     assert re.search(rf" {written} -x tests/paper/test_\w+\.py::test_\w+\n$", wrong)
 
@@ -187,6 +187,16 @@ def test_the_papers_own_way_to_decrement_next_index_is_right(monkeypatch: pytest
     monkeypatch.setattr(run_tests, "stages_of", lambda *written: stages_of(*written)[1:2])
     passed, said = checked("F2.Leaders.3.2")
     assert passed and said.startswith("1. all tests of this part of the paper: green"), said
+
+
+@pytest.mark.usefixtures("say")
+def test_a_slip_is_shown_with_the_line_of_the_test_that_it_fails() -> None:
+    path = copy_for("F2.Leaders.3.1")
+    slip = "    state.match_index[peer] = state.next_index[peer] = index\n"
+    path.write_text(re.sub(r"    raise NotImplementedError.*\n", slip, read_source(path)), encoding="utf-8")
+    passed, said = checked("F2.Leaders.3.1")
+    assert not passed
+    assert 'assert (n1.match_index["n2"], n1.next_index["n2"]) == (2, 3)\n         assert (2, 2) == (2, 3)\n' in said
 
 
 @pytest.mark.parametrize("name", [*(name for name in EXERCISES if name.startswith("F2.")), "election", "replication"])

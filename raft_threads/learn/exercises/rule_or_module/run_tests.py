@@ -12,13 +12,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple, Optional, TextIO
 
-from raft_threads.learn.exercises.exercise import (
-    MODULES,
-    PROJECT,
-    Exercise,
-    functions_of,
-    missing_in,
-)
+from raft_threads.learn.exercises.exercise import MODULES, PROJECT, Exercise, functions_of, missing_in
 from raft_threads.learn.rules import RULES
 from raft_threads.learn.rules.find_code_and_tests import marked_tests
 from raft_threads.learn.rules.find_pytest import python_with_pytest
@@ -58,7 +52,8 @@ def check(exercise: Exercise, directory: Path, out: TextIO) -> bool:
         if not outcome.green:
             for test, reason in outcome.failures.items():
                 out.write(f"      {test.rpartition('::')[2]}\n")
-                out.write(f"         {textwrap.shorten(reason, LONGEST_LINE, placeholder=' ...')}\n")
+                for text in reason.splitlines():
+                    out.write(f"         {textwrap.shorten(text, LONGEST_LINE, placeholder=' ...')}\n")
             if exercise.name in MODULES:
                 out.write(story_of_a_run(directory))
             first = next(iter(outcome.failures), tests[0])
@@ -132,7 +127,7 @@ def run(python: str, directory: Path, tests: Sequence[str]) -> Outcome:
     """Run `tests` with the functions in `directory`."""
     environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
     environment["COLUMNS"] = "400"  # or pytest would cut the reasons short
-    options = ["-m", "not soak and not beyond_the_paper", "-p", "no:cacheprovider", "-q", "--tb=no"]
+    options = ["-m", "not soak and not beyond_the_paper", "-p", "no:cacheprovider", "-q", "--tb=short"]
     options += [f"--maxfail={MOST_FAILURES}", "--processes=1"]  # always the same failures, in the same order
     command = pytest_with(python, directory, *options, *tests)
     try:
@@ -150,6 +145,7 @@ def run(python: str, directory: Path, tests: Sequence[str]) -> Outcome:
 
 
 def failures_in(lines: Sequence[str]) -> dict[str, str]:
-    """Return the failed tests and pytest's reasons. A test with several parameters appears once."""
+    """Return the failed tests, each with its line that failed and pytest's reason. Each test appears once."""
+    sources = dict(re.findall(r"^\S+:\d+: in (test_\w+)\n +(.*\n)", "\n".join(lines), re.MULTILINE))
     found = (re.match(r"(?:FAILED|ERROR) ([^ \[]+)(?:\[.*?\])?(?: - (.*))?$", line) for line in lines)
-    return {match[1]: match[2] or "" for match in found if match}
+    return {match[1]: sources.get(match[1].rpartition("::")[2], "") + (match[2] or "") for match in found if match}
