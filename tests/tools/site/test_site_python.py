@@ -91,7 +91,7 @@ def test_a_wrong_comparison_of_logs_gets_the_run_that_shows_its_harm(name: str) 
 def test_without_a_finding_the_answer_says_how_far_the_search_looked(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(answers, "_MOST_STATES", 1000)
     searched = tried(f"{HEAD}return state.voted_for in (None, candidate_id)")["searched"]
-    assert searched.endswith(" states of 3 servers in up to 2 terms, until it reached its limit")
+    assert searched.endswith(" states of small clusters, until it reached its limit")
 
 
 @pytest.mark.parametrize(
