@@ -77,7 +77,7 @@ ONE_AT_A_TIME = Edit(
 )
 RESTARTS, LATE = first_with(restarts=True), first_with(late=True)
 CHANGES, SNAPSHOTS, PROGRESS = first_with(changes=1), first_with(snapshots=True), first_with(progress=True)
-READS = first_with(reads=2)
+READS, RECOVERY = first_with(reads=2), first_with(restarts=True, progress=True)
 PROGRESS_OF = {
     section: next(each for each in DEFAULT_BOUNDS if each.progress and each.section == section) for section in (6, 7, 8)
 }
@@ -177,6 +177,14 @@ WRONG = {
         COMPLETENESS,
         5,
         RESTARTS,
+    ),
+    "a new leader commits its whole log": Edit(
+        "election.become_leader",
+        "    append_no_op(state)",
+        "    state.commit_index = state.log.last_index\n    append_no_op(state)",
+        COMPLETENESS,
+        10,
+        first_with(terms=4),
     ),
     # Other sizes, late messages, and a slow disk
     "half is a majority": Edit(
@@ -312,7 +320,15 @@ WRONG = {
         "election.adopt_newer_term", "state.voted_for = None", "pass", STUCK, 3, PROGRESS
     ),
     "next_index stops at 2": Edit(
-        "replication.back_up_next_index", "max(agreement,", "max(2, agreement,", STUCK, 2, PROGRESS_OF[6]
+        "replication.back_up_next_index", "max(agreement,", "max(2, agreement,", STUCK, 3, RECOVERY
+    ),
+    "next_index is never backed up": Edit(
+        "replication.handle_append_entries_reply",
+        "back_up_next_index(state, peer, request, reply)",
+        "pass",
+        STUCK,
+        3,
+        RECOVERY,
     ),
     "a follower commits only with new entries": Edit(
         "replication.last_new_index",

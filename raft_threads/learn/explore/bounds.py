@@ -65,9 +65,7 @@ def _whole(terms: int, **more: Any) -> Bounds:
     return Bounds(terms, whole_rpcs=True, whole_elections=True, **more)
 
 
-# Most mistakes show within small bounds, so those of all sections come first.
-QUICK_BOUNDS = (
-    # §5
+_QUICK_OF_SECTION_5 = (
     Bounds(2, restarts=True, steps=7),
     Bounds(2, commands=1, steps=7),
     Bounds(2, commands=1, restarts=True, servers=2),
@@ -77,7 +75,10 @@ QUICK_BOUNDS = (
     Bounds(2, late=True, steps=6),
     _whole(2, commands=1, late=True, steps=8),
     Bounds(1, commands=1, progress=True),
-    # §6, §7 and §8
+    Bounds(3, steps=10),
+)
+_RECOVERY = Bounds(2, restarts=True, progress=True, whole_rpcs=True)
+_QUICK_OF_LATER_SECTIONS = (
     _whole(2, changes=1, steps=7),
     _whole(2, changes=1, servers=2, spares=1, restarts=True, progress=True),
     _whole(1, commands=1, snapshots=True, servers=2, restarts=True, slow_apply=True),
@@ -86,20 +87,21 @@ QUICK_BOUNDS = (
     _whole(1, commands=1, reads=1, servers=2, slow_apply=True),
     _whole(2, reads=1, servers=2, progress=True),
     _whole(2, commands=1, reads=2, steps=10),
-    # A third term. One server at a time, without C_old,new, goes wrong in the last of these (Diss. §4.1).
-    Bounds(3, steps=10),
-    Bounds(2, restarts=True, progress=True, whole_rpcs=True),
+    # One server at a time, without C_old,new, goes wrong here (Diss. §4.1).
     _whole(3, changes=1, new_size=3, servers=4, steps=12),
 )
+QUICK_BOUNDS = (*_QUICK_OF_SECTION_5, _RECOVERY, *_QUICK_OF_LATER_SECTIONS)
+# A mistake in §5 also does harm in §6 to §8. But its reader may not know those yet, so §5 comes first.
 DEFAULT_BOUNDS = (
-    *QUICK_BOUNDS,
-    # Figure 8 needs four terms; and without the no-op, it also needs commands.
-    Bounds(4, whole_elections=True, steps=12),
-    _whole(4, commands=1, steps=14),
+    *_QUICK_OF_SECTION_5,
+    Bounds(4, whole_elections=True, steps=12),  # Figure 8
+    _RECOVERY,  # only now, because a stall would end the search before it finds the greater harm
+    Bounds(3, progress=True, whole_rpcs=True),
+    *_QUICK_OF_LATER_SECTIONS,
+    _whole(4, commands=1, steps=14),  # Figure 8 without the no-op, which takes commands
     # The others, roughly by how long they take.
     _whole(2, changes=2, servers=2, restarts=True, progress=True),
     _whole(2, changes=1, spares=1, progress=True),
-    Bounds(3, progress=True, whole_rpcs=True),
     _whole(2, changes=1, late=True, steps=8),
     _whole(2, commands=1, changes=1, new_size=1, restarts=True, steps=9),
     _whole(3, commands=1, snapshots=True, steps=12),

@@ -1,7 +1,7 @@
 """`explore` finds the harm of a wrong rule, accuses no safe one, and its shortcuts lose no state (Fig. 3)."""
 
 from functools import cache
-from itertools import permutations
+from itertools import permutations, takewhile
 from pathlib import Path
 
 import pytest
@@ -49,6 +49,14 @@ def run_or_skip(source):
 def test_nothing_goes_wrong_with_our_rules_within_small_bounds(bounds):
     """`.ci/run` searches within the default bounds."""
     assert search(bounds) is None
+
+
+def test_a_third_term_figure_8_and_progress_in_section_5_come_before_any_later_section():
+    """A reader of §5 has not met joint consensus, snapshots or reads."""
+    first = list(takewhile(lambda bounds: bounds.section == 5, DEFAULT_BOUNDS))
+    assert WRONG["commit an entry of any term"].bounds in first
+    assert all(bounds in first for bounds in QUICK_BOUNDS if bounds.section == 5)
+    assert all(bounds in first for bounds in DEFAULT_BOUNDS if bounds.section == 5 and bounds.progress)
 
 
 def by_size(edit):
