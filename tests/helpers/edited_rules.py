@@ -13,6 +13,7 @@ from raft_threads.learn.rules.rule import replaced, resolve
 COMPLETENESS, ONE_LEADER = "Leader Completeness is violated.", "Election Safety is violated."
 MATCHING, SAME_ENTRIES = "Log Matching is violated.", "State Machine Safety is violated."
 STALE, STUCK = "A read returns stale data.", "The cluster is stuck."
+WRONG_SNAPSHOT = "A snapshot claims the wrong entries."
 UP_TO_DATE = (
     "election.is_at_least_as_up_to_date",
     "(last_log_term, last_log_index) >= (log.last_term, log.last_index)",
@@ -265,9 +266,12 @@ WRONG = {
         "compaction.snapshot_metadata",
         "(state.last_applied)",
         "(state.log.last_index)",
-        "Leader Append-Only is violated.",
+        WRONG_SNAPSHOT,
         6,
         SNAPSHOTS,
+    ),
+    "a snapshot of all that is committed": Edit(
+        "compaction.snapshot_metadata", "(state.last_applied)", "(state.commit_index)", WRONG_SNAPSHOT, 7, SNAPSHOTS
     ),
     "a follower with the snapshot has the whole log": Edit(
         "compaction.handle_install_snapshot_reply",

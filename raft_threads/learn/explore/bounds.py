@@ -54,8 +54,8 @@ class Bounds(NamedTuple):
             "slow disk": self.slow_disk,
             "slow apply": self.slow_apply,
             "progress": self.progress,
-            "whole RPCs": self.whole_rpcs,
-            "whole elections": self.whole_elections,
+            "no lost replies, full batches": self.whole_rpcs,
+            "uninterrupted elections": self.whole_elections,
             f"up to {self.steps} steps": self.steps is not None,
         }
         return ", ".join(words + [word for word in allowed if allowed[word]])

@@ -7,17 +7,13 @@ from typing import Optional
 from raft_threads.cli.hints import hint
 from raft_threads.learn.checks.properties import LIVENESS, STATEMENTS
 from raft_threads.learn.explore.bounds import DEFAULT_BOUNDS, Bounds
-from raft_threads.learn.explore.outside_state import MODULES
+from raft_threads.learn.explore.outside_state import MODULES, NoVerdict
 from raft_threads.learn.rules import Rule, UnknownRule, rule_named
 
 # These rules are in the paper's modules, but they only decide when something is due.
 _OF_TIMERS = ("F2.Followers.2", "F13.Followers.1", "S6.12", "S7.6")
 # The search runs these, but their harm takes a clock, several chunks, or more than its bounds allow.
 _OUT_OF_REACH = ("F2.RequestVote.1", "F13.1", "F13.5", "F13.7", "S8.7")
-
-
-class CannotExplore(Exception):
-    """The search can't show what a rule is for. The text says why in one line, and what can."""
 
 
 def bounds_to_search(terms: Optional[int], commands: Optional[int], restarts: bool, late: bool) -> list[Bounds]:
@@ -31,27 +27,25 @@ def bounds_to_search(terms: Optional[int], commands: Optional[int], restarts: bo
 
 
 def rule_to_leave_out(name: str) -> Rule:
-    """Return the rule with this id. Raises CannotExplore."""
+    """Return the rule with this id. Raises NoVerdict."""
     try:
         rule = rule_named(name)
     except UnknownRule as error:
-        raise CannotExplore(str(error)) from error
+        raise NoVerdict(str(error)) from error
     if not all(is_run(rule, function) for function in rule.replacements):
         why = "is a rule of the timers, the threads or the clients, and the search runs none of those"
     elif rule.id in _OUT_OF_REACH:
         why = "does no harm within the bounds of the search"
     else:
         return rule
-    raise CannotExplore(f"{rule.id} {why}; to see what it is for, run: {hint('break', rule.id)}")
+    raise NoVerdict(f"{rule.id} {why}; to see what it is for, run: {hint('break', rule.id)}")
 
 
 def bounds_without(rule: Rule, all_bounds: list[Bounds]) -> list[Bounds]:
-    """Return `all_bounds` so that the search soon shows what `rule` is for. Raises CannotExplore if it can't."""
+    """Return `all_bounds` so that the search soon shows what `rule` is for. Raises NoVerdict if it can't."""
     is_of_figure_3 = section_of(rule) == 5 and rule.loses in ("", *STATEMENTS)
     if not is_of_figure_3 and all_bounds != list(DEFAULT_BOUNDS):
-        raise CannotExplore(
-            f"bounds of your own cover only §5 and Figure 3; leave them out to see the harm without {rule.id}"
-        )
+        raise NoVerdict(f"bounds of your own cover only §5 and Figure 3; omit them to see the harm without {rule.id}")
     if rule.loses != LIVENESS:  # the cluster may get stuck, too, but that is the lesser harm
         all_bounds = [bounds._replace(progress=False) for bounds in all_bounds]
     return sorted(all_bounds, key=lambda bounds: bounds.section != section_of(rule))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import gc
+import re
 import sys
 import traceback
 from pathlib import Path
@@ -17,7 +18,7 @@ from raft_threads.server.system.streams import printable
 _DESCRIPTION = """Edit a rule of §5 to §8, and see what harm that does. Within small bounds, this tries every order of
 events for two to five servers: timeouts, commands, restarts, changes of members, snapshots, reads, and messages that
 are lost, late or repeated. It prints a shortest run that violates a property of Figure 3, answers a read with stale
-data, or leaves the cluster stuck."""
+data, or leaves the cluster stuck. If there is none, the search takes about two minutes."""
 _EXIT_CODES = "Exit codes: 0 nothing goes wrong within the bounds; 1 a run goes wrong; 2 no verdict; 130 interrupted."
 
 
@@ -28,7 +29,7 @@ def main(argv: list[str]) -> int:
     if arguments.test is not None:
         _check_test_file(parser, arguments.test)
     try:  # only now, because these load the files that the learner has edited
-        from raft_threads.learn.explore import choices, report
+        from raft_threads.learn.explore import choices, outside_state, report
     except Exception as error:
         print(f"{parser.prog}: {_why_the_rules_do_not_load(error)}", file=sys.stderr)
         return NO_VERDICT
@@ -36,7 +37,7 @@ def main(argv: list[str]) -> int:
     try:
         rule = choices.rule_to_leave_out(arguments.without) if arguments.without else None
         bounds = choices.bounds_without(rule, bounds) if rule else bounds
-    except choices.CannotExplore as error:
+    except outside_state.NoVerdict as error:
         print(f"{parser.prog}: {printable(str(error))}", file=sys.stderr)
         return NO_VERDICT
     print(*_whose_rules(), "", sep="\n", flush=True)
@@ -96,6 +97,11 @@ def _whose_rules() -> list[str]:
 
 
 def _why_the_rules_do_not_load(error: Exception) -> str:
+    # Python notices that a file lacks a name in whichever other file asks for that name first.
+    module = re.search(r"(?:^module|from) 'raft_threads\.(\w+)'", str(error))
+    name = re.search(r"(?:no attribute|import name) '(\w+)'", str(error))
+    if module and name:
+        return printable(f"{PROJECT / 'raft_threads' / module[1]}.py has no `{name[1]}`, which another file needs")
     last = traceback.extract_tb(error.__traceback__)[-1]
     file, line = (error.filename, error.lineno) if isinstance(error, SyntaxError) else (last.filename, last.lineno)
     what = traceback.format_exception_only(type(error), error)[-1].strip()

@@ -31,10 +31,7 @@ class OutsideState:
         """Raise NoVerdict if a variable has changed."""
         for (file, name), contents in _variables().items():
             if contents != self._at_first.get((file, name)):
-                raise NoVerdict(
-                    f"a rule changes `{name}` in {file}, and the search can't take that back when it tries another "
-                    "order of events; keep it in `State`"
-                )
+                raise NoVerdict(f"a rule changes `{name}` in {file}, which the search can't undo; keep it in `State`")
 
 
 def _variables() -> dict[tuple[str, str], str]:

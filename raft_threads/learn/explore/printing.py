@@ -7,16 +7,16 @@ import textwrap
 import traceback
 from collections.abc import Iterator, Sequence
 from itertools import zip_longest
+from typing import Any, Optional
 
 from raft_threads.cli.hints import PROJECT
 from raft_threads.cli.paragraphs import WIDTH
 from raft_threads.configuration import parse_configuration
-from raft_threads.learn.checks.properties import COMMITMENT, LINEARIZABILITY, LIVENESS, STATEMENTS, InvariantViolation
+from raft_threads.learn.checks import properties
 from raft_threads.learn.diagrams.log_drawing import Row, draw_rows
 from raft_threads.learn.explore import section_8
 from raft_threads.learn.explore.model import Cluster, Fate, Step
 from raft_threads.learn.explore.outside_state import SECTIONS
-from raft_threads.learn.explore.safety import View
 from raft_threads.learn.explore.search import Run
 from raft_threads.learn.explore.section_5 import Act, Rpc, Server
 from raft_threads.learn.simulation.watchdog import DoesNotReturn
@@ -25,6 +25,7 @@ from raft_threads.messages import InstallSnapshot, RequestVote
 from raft_threads.server.events.entry_text import configuration_text
 from raft_threads.server.events.sentences import listed
 from raft_threads.server.system.streams import printable
+from raft_threads.state import State
 
 _NARROWEST_SENTENCE = 32
 _FATES = {
@@ -35,9 +36,10 @@ _FATES = {
 }
 # What goes wrong outside of Fig. 3, and why that is wrong.
 _OTHER_VERDICTS = {
-    COMMITMENT: ("A committed entry is deleted.", "Figure 3 rests on committed entries staying in the log."),
-    LINEARIZABILITY: ("A read returns stale data.", "A read must see every write that was committed before it (§8)."),
-    LIVENESS: ("The cluster is stuck.", "That is safe, but a cluster without faults must also make progress (§2)."),
+    properties.COMMITMENT: ("A committed entry is deleted.", "Figure 3 rests on committed entries staying in the log."),
+    properties.SNAPSHOTS: ("A snapshot claims the wrong entries.", "A snapshot is a copy of the state machine (§7)."),
+    properties.LINEARIZABILITY: ("A read returns stale data.", "A read must see every write committed before it (§8)."),
+    properties.LIVENESS: ("The cluster is stuck.", "The search stops here, so it can't say if the rules are safe."),
 }
 
 
@@ -90,7 +92,9 @@ def _row(server: Server) -> Row:
     boxes = [LogEntry(each.index, each.term, command=b"C" * (each.kind == CONFIGURATION)) for each in log.all_entries()]
     notes = [configuration_text(state.configuration)] if server.bounds.changes and state.configuration.servers else []
     notes += [f"saved up to {log.saved_index}"] if log.saved_index < log.last_index else []
-    notes += [f"applied up to {state.last_applied}"] if state.last_applied != state.commit_index else []
+    applied = server.applied[-1].index if server.applied else 0
+    notes += [f"applied up to {applied}"] if applied != state.commit_index else []
+    notes += [f"last_applied {state.last_applied}"] if state.last_applied != applied else []
     return Row(title, boxes, snapshot_index=log.start.last_included_index, note=", ".join(notes))
 
 
@@ -102,7 +106,7 @@ def sentences_of(run: Run) -> Iterator[str]:
     before, delayed_in = run.first, 0
     for number, (step, after) in enumerate([*run.steps, *(run.calm_steps or ())], 1):
         opening = "From here on, the network is perfect. " if number == len(run.steps) + 1 else ""
-        ending = ". That changes nothing, however often it happens." if after == before else "."
+        ending = ". That changes nothing." if after == before else "."
         yield opening + _sentence(step, before, after, delayed_in) + ending
         if step.fate in (Fate.REPLY_IS_DELAYED, Fate.REQUEST_IS_DELAYED):
             delayed_in = number
@@ -114,9 +118,10 @@ def _sentence(step: Step, before: Cluster, after: Cluster, delayed_in: int) -> s
     name, rpc, (old, new) = step.server, step.rpc, servers[step.server]
     changes = _changes(old, new, is_receiver=False)
     if rpc is not None:
-        text = _exchange(step, rpc, delayed_in, _changes(*servers[rpc.receiver], is_receiver=True))
+        text = _exchange(step, rpc, delayed_in, servers)
     elif step.act == Act("restart"):
-        return f"{name} {listed(['crashes', 'restarts from its disk', *_losses(old, new)])}"
+        losses = _those_that(_changes_of_state(old, new, [], "loses"))
+        return f"{name} {listed(['crashes', 'restarts from its disk', *losses])}"
     elif step.act == Act("time_out") and new.state.current_term > old.state.current_term:
         runs = f"runs for term {new.state.current_term}"
         return f"{name} times out, {listed([runs, *changes]) if changes else f'and {runs}'}"
@@ -128,26 +133,28 @@ def _sentence(step: Step, before: Cluster, after: Cluster, delayed_in: int) -> s
 
 def _act(act: Act, before: Server, after: Server) -> str:
     name, log = before.name, before.state.log
+    applied = after.applied[len(before.applied) :]
+    source = ", starting from its snapshot" if applied and applied[0].index < log.first_index else ""
     return {
         "time_out": f"{name} times out",
         "take_command": f"A client gives {name} a command, for entry {log.last_index + 1}",
         "call": f"{name} prepares a request for {listed(act.arguments[:1])}",
         "save": f"{name} saves its log up to entry {log.last_index}",
-        "apply": f"{name} applies its log up to entry {after.state.last_applied}",
+        "apply": f"{name} applies {_entries(applied) or 'nothing'}{source}",
         "begin_change": f"An operator asks {name} to change the members to {listed(act.arguments)}",
         "take_snapshot": f"{name} takes a snapshot of {_entries(before.applied) or 'nothing'}",
         "take_read": f"A client asks {name} for a read",
     }[act.method]
 
 
-def _exchange(step: Step, rpc: Rpc, delayed_in: int, at_receiver: list[str]) -> str:
+def _exchange(step: Step, rpc: Rpc, delayed_in: int, servers: dict[str, tuple[Server, Server]]) -> str:
     """Return what becomes of a request and its reply, up to where the sender acts."""
     if step.fate is Fate.REPLY_ARRIVES:
         return f"{rpc.receiver}'s reply from step {delayed_in} reaches {rpc.sender} at last"
-    text = (
-        _request(rpc) if step.act else f"{rpc.sender}'s request from step {delayed_in} reaches {rpc.receiver} at last"
-    )
-    does = at_receiver if rpc.reply is None else [_answer(rpc), *at_receiver]
+    late = f"{rpc.sender}'s request from step {delayed_in} reaches {rpc.receiver} at last"
+    text = _request(rpc) + _odd_fields(rpc.request, servers[rpc.sender][0].state) if step.act else late
+    old, new = servers[rpc.receiver]
+    does = ([] if rpc.reply is None else [_answer(rpc, new.state.voted_for)]) + _changes(old, new, is_receiver=True)
     return (f"{text}; {rpc.receiver} {listed(does)}" if does else text) + _FATES.get(step.fate, "")
 
 
@@ -159,15 +166,24 @@ def _request(rpc: Rpc) -> str:
     return f"{rpc.sender} sends {rpc.receiver} {_entries(rpc.request.entries) or 'a heartbeat'}"
 
 
-def _answer(rpc: Rpc) -> str:
-    reason = f" (it is in term {rpc.reply.term})" if rpc.reply.term > rpc.request.term else ""
+def _odd_fields(request: Any, sender: State) -> str:
+    """Return the fields of a request that differ from what the picture shows of its sender."""
+    log, fields = sender.log, request._asdict()
+    prev_log_term = log.term_at(fields.get("prev_log_index", 0))
+    shown = {"last_log_index": log.last_index, "last_log_term": log.last_term, "prev_log_term": prev_log_term}
+    shown |= {"term": sender.current_term, "leader_commit": sender.commit_index}
+    return "".join(f", with {name}={value}" for name, value in fields.items() if shown.get(name, value) != value)
+
+
+def _answer(rpc: Rpc, voted_for: Optional[str]) -> str:
+    term = f" (it is in term {rpc.reply.term})" if rpc.reply.term != rpc.request.term else ""
     if isinstance(rpc.request, RequestVote):
-        return "grants it" if rpc.reply.vote_granted else f"denies it{reason}"
+        vote = f" (it has voted for {voted_for})" if voted_for not in (None, rpc.sender) else ""
+        return ("grants it" if rpc.reply.vote_granted else "denies it") + (term or vote)
     if isinstance(rpc.request, InstallSnapshot):
-        return "accepts" if rpc.reply.bytes_stored is None else f"rejects{reason}"
-    return (
-        "accepts" if rpc.reply.success else "rejects" + (reason or f" (no match at entry {rpc.request.prev_log_index})")
-    )
+        return ("accepts" if rpc.reply.bytes_stored is None else "rejects") + term
+    mismatch = f" (no match at entry {rpc.request.prev_log_index})"
+    return f"accepts{term}" if rpc.reply.success else f"rejects{term or mismatch}"
 
 
 def _changes(old: Server, new: Server, is_receiver: bool) -> list[str]:
@@ -177,40 +193,30 @@ def _changes(old: Server, new: Server, is_receiver: bool) -> list[str]:
     happens = {
         "becomes leader": has_led and not (old.leads and old.state.current_term == new.state.current_term),
         "steps down": (old.leads or has_led) and not new.leads,
-        **_changes_of_log(old.view(), new.view(), appended),
+        **_changes_of_state(old, new, appended, "deletes"),
         "answers the read": new.leads and _reads_ended(new) > _reads_ended(old),
     }
     # A message deposes its receiver at once. A leader that is removed steps down at the end.
     return _those_that(happens) if is_receiver else sorted(_those_that(happens), key="steps down".__eq__)
 
 
-def _changes_of_log(before: View, after: View, appended: list[LogEntry]) -> dict[str, object]:
-    gone = _without(before.log, after.log)
+def _changes_of_state(before: Server, after: Server, appended: list[LogEntry], drops: str) -> dict[str, object]:
+    """Return what may have become of a server's term, vote and log, each with whether it has."""
+    old, new, vote = before.view(), after.view(), before.state.voted_for
+    gone = _without(old.log, new.log)
     configurations = [entry for entry in appended if entry.kind == CONFIGURATION]
-    committed = after.committed[len(before.committed) :]
-    ahead_of_commitment = _without(after.applied[len(before.applied) :], after.committed)
+    committed = new.committed[len(old.committed) :]
+    ahead_of_commitment = _without(new.applied[len(old.applied) :], new.committed)
     # One step may commit a configuration and then append the next, so "appends" has a place on each side of "commits".
     return {
-        f"deletes {_entries(gone)}": gone,
+        f"falls back to term {new.term}": new.term < old.term,
+        f"forgets its vote for {vote}": vote and not after.state.voted_for and new.term <= old.term,
+        f"{drops} {_entries(gone)}": gone,
         **{f"appends {_configuration(entry)}": True for entry in configurations if entry in committed},
         f"commits {_entries(committed)}": committed,
         **{f"appends {_configuration(entry)}": True for entry in _without(configurations, committed)},
         f"applies {_entries(ahead_of_commitment)}": ahead_of_commitment,
     }
-
-
-def _losses(old: Server, new: Server) -> list[str]:
-    """Return what a restart has cost a server, although Fig. 2 calls it persistent; and what it believes since."""
-    before, after = old.state, new.state
-    gone = _without(old.whole_log(), new.whole_log())
-    committed = new.view().committed[len(old.view().committed) :]
-    happens = {
-        f"falls back to term {after.current_term}": after.current_term < before.current_term,
-        f"forgets its vote for {before.voted_for}": before.voted_for is not None and after.voted_for is None,
-        f"loses {_entries(gone)}": gone,
-        f"commits {_entries(committed)}": committed,
-    }
-    return _those_that(happens)
 
 
 def _those_that(happens: dict[str, object]) -> list[str]:
@@ -239,23 +245,22 @@ def _entries(entries: Sequence[LogEntry]) -> str:
 
 def verdict_of(error: BaseException) -> tuple[str, str]:
     """Return in a few words what has gone wrong, and then the details."""
-    if isinstance(error, InvariantViolation):
+    if isinstance(error, properties.InvariantViolation):
         if error.property in _OTHER_VERDICTS:
             what, why = _OTHER_VERDICTS[error.property]
             return what, f"{error.detail}. {why}"
-        statement, section = STATEMENTS[error.property]
+        statement, section = properties.STATEMENTS[error.property]
         return f"{error.property} is violated.", f'{error.detail}. The property says: "{statement}" ({section})'
     if isinstance(error, DoesNotReturn):
-        return "A rule never returns.", f"It was stopped{where(error)}"
-    return (
-        "A rule fails.",
-        f"{printable(traceback.format_exception_only(type(error), error)[-1].strip())}{where(error)}",
-    )
+        return "A rule never returns.", f"It was stopped{_where(error)}"
+    what = traceback.format_exception_only(type(error), error)[-1].strip()
+    return "A rule fails.", printable(what) + _where(error)
 
 
-def where(error: BaseException) -> str:
+def _where(error: BaseException) -> str:
     """Return the line at which `error` was raised; in the module of a section, if that has called this line."""
-    frames = traceback.extract_tb(error.__traceback__)
+    # A `__getattr__` only reports that a name is missing.
+    frames = [frame for frame in traceback.extract_tb(error.__traceback__) if frame.name != "__getattr__"]
     theirs = [frame for frame in frames if os.path.dirname(frame.filename) != os.path.dirname(__file__)]
     rules = [frame for frame in theirs if frame.filename in [module.__file__ for module in SECTIONS]]
     if not theirs:

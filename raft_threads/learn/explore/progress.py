@@ -7,11 +7,12 @@ out in turn, each after the election before it is over: randomized timeouts make
 from __future__ import annotations
 
 from itertools import permutations
-from typing import NoReturn, Optional
+from typing import Optional
 
 from raft_threads.learn.checks.properties import LIVENESS, InvariantViolation
 from raft_threads.learn.explore.model import FAILURES, Cluster, Model, Step
 from raft_threads.learn.explore.section_5 import Act, Server
+from raft_threads.server.events.sentences import listed
 
 # With wrong rules, the RPCs may go on changing something forever.
 _MOST_ROUNDS = 20
@@ -46,11 +47,13 @@ class CalmRuns:
         if not self._cluster.servers[place].leads:  # it may have been removed (§6), so the client tries again
             place = self._elect_a_leader()
             index = self._give_a_command(place)
-        leader = self._cluster.servers[place]
-        members = [server for server in self._cluster.servers if server.name in leader.state.configuration]
-        behind = [server for server in members if len(server.applied) < index]
+        leader = self._cluster.servers[place].state
+        members = [server for server in self._cluster.servers if server.name in leader.configuration]
+        behind = listed([server.name for server in members if len(server.applied) < index])
         if behind:
-            self._be_stuck(place, _why_not_applied(index, leader if leader in behind else behind[0]))
+            self._add_idle_rpcs(place)
+            indexes = f"{leader.id} has next_index {leader.next_index} and match_index {leader.match_index}"
+            raise InvariantViolation(LIVENESS, f"The command in entry {index} is never applied on {behind}. {indexes}")
         self._check_nothing_waits(place)
 
     def _elect_a_leader(self) -> int:
@@ -62,8 +65,11 @@ class CalmRuns:
         while not any(server.leads for server in self._cluster.servers):
             if not turns:
                 raise InvariantViolation(LIVENESS, "Each server has had its turn to time out twice, but none leads")
-            self._take(*self._model.act(self._cluster, turns.pop(0), Act("time_out")))
+            place = turns.pop(0)
+            self._take(*self._model.act(self._cluster, place, Act("time_out")))
             self._deliver_all()
+            if not self._cluster.servers[place].leads:
+                self._add_idle_rpcs(place)
         return [server.leads for server in self._cluster.servers].index(True)
 
     def _give_a_command(self, place: int) -> int:
@@ -77,36 +83,26 @@ class CalmRuns:
         """Check that no read and no change of members waits, once an entry of the leader's term is committed (§8)."""
         leader = self._cluster.servers[place]
         if leader.state.log.term_at(leader.state.commit_index) == leader.state.current_term and leader.unfinished():
-            self._be_stuck(place, leader.unfinished())
+            self._add_idle_rpcs(place)
+            raise InvariantViolation(LIVENESS, leader.unfinished())
 
     def _deliver_all(self) -> None:
         for _ in range(_MOST_ROUNDS):
             before = self._cluster
             for sender, receiver in permutations(range(len(before.servers)), 2):
                 rpc = self._model.whole_rpc(self._cluster, sender, receiver)
-                if rpc is not None:
+                if rpc is not None and rpc[1] != self._cluster:
                     self._take(*rpc)
             if self._cluster == before:
                 return
 
-    def _be_stuck(self, leader: int, detail: str) -> NoReturn:
-        """Raise InvariantViolation. First add the leader's next RPCs: they change nothing, but often show why."""
+    def _add_idle_rpcs(self, sender: int) -> None:
+        """Add the RPCs that a server goes on sending. They change nothing, but often show why it is stuck."""
         for receiver in range(len(self._cluster.servers)):
-            rpc = self._model.whole_rpc(self._cluster, leader, receiver)
+            rpc = self._model.whole_rpc(self._cluster, sender, receiver)
             if rpc is not None:
-                self.steps.append(rpc)
-        raise InvariantViolation(LIVENESS, detail)
+                self._take(*rpc)
 
     def _take(self, step: Step, after: Cluster) -> None:
-        if after != self._cluster:
-            self.steps.append((step, after))
-            self._cluster = self._model.checked(after)
-
-
-def _why_not_applied(index: int, server: Server) -> str:
-    view = server.view()
-    if len(view.log) < index:
-        return f"The command is entry {index}, but {server.name} never stores it"
-    if len(view.committed) < index:
-        return f"The command is entry {index}, but {server.name}'s commit_index stays at {server.state.commit_index}"
-    return f"The command is entry {index}, but {server.name} never applies it"
+        self.steps.append((step, after))
+        self._cluster = self._model.checked(after)

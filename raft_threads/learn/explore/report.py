@@ -19,26 +19,25 @@ from raft_threads.learn.explore.printing import legend_of, lines_of, verdict_of
 from raft_threads.learn.explore.search import Run, Search, TooManyStates
 from raft_threads.learn.explore.write_test_file import source_of_test
 from raft_threads.learn.rules import RULES
-from raft_threads.server.events.sentences import listed
 from raft_threads.server.system.platforms import PYTHON_IN_VENV, to_type
 from raft_threads.server.system.runtime import has_left_the_debugger
 
-_NOTHING_ELSE = "No read is stale, and where progress is checked, the cluster recovers on a perfect network."
+_NOTHING_ELSE = "No read is stale, and where progress is checked, the cluster recovers."
+_LIMITS = (
+    "Five servers get no command, and reads have at most three servers. So a read that is confirmed by a single "
+    "answer passes, although it is stale with five."
+)
 _NEVER_RUN = (
     "sessions, the key-value store, the extensions, timers and the rules that only decide when something is due, "
     "snapshots of several chunks, the threads, and first_server.py"
 )
-_SHORTCUTS = {
-    "whole_rpcs": "With whole RPCs, no reply is lost, and a leader sends all that it can.",
-    "whole_elections": "With whole elections, nothing else happens while a candidate asks for votes.",
-}
 
 
 def search_and_report(
     all_bounds: Sequence[Bounds], most_states: int, symmetry: bool, without: Optional[str], test: Optional[Path]
 ) -> int:
     """Search within each of the bounds, with or `without` a rule; print the result, and return the exit code."""
-    search = Search(most_states, symmetry, _show_progress)
+    search = Search(most_states, symmetry, lambda search: _show_progress(search, len(all_bounds)))
     if without:  # other code may rely on the rule, as `Log` on the consistency check, but the harm lies elsewhere
         search.ignored = (ValueError, LookupError, ArithmeticError)
     try:
@@ -51,10 +50,10 @@ def search_and_report(
                 _report_run(run, source_of_test(run, search.calls, without), test)
                 return 1
     except KeyboardInterrupt:
-        _print("Interrupted. So far, no property of Figure 3 is violated. The search has covered:", search)
+        _print(search, "Interrupted. So far, no property of Figure 3 is violated.")
         return INTERRUPTED
     except (TooManyStates, MemoryError):
-        _print("The search has reached its limit on states, and found no violation up to there:", search)
+        _print(search, "The search has reached its limit on states, and found no violation up to there.")
         advice = "Choose smaller bounds, or raise --max-states: a million states need about 1 GB."
         _paragraph(f"{advice} If you have added a field that keeps growing, the states never end.")
         return NO_VERDICT
@@ -67,40 +66,32 @@ def search_and_report(
 
 
 def _report_all_clear(search: Search) -> None:
-    _print(f"No property of Figure 3 is violated in these {sum(search.states.values()):,} states:", search)
+    _print(search, f"No property of Figure 3 is violated in these {sum(search.states.values()):,} states.")
     if not search.has_committed:
-        print("\nBut in none of them has any entry been committed.")
-    has_checked_progress = any(bounds.progress for bounds in search.states)
-    sizes = listed(sorted({bounds.servers for bounds in search.states}))
-    _paragraph(
-        f"{_NOTHING_ELSE if has_checked_progress else 'The search has checked safety only.'} This is no proof: it has "
-        f"tried {sizes} servers, and a mistake may need more servers, terms or faults than these bounds allow."
-    )
+        print("But in none of them has any entry been committed.")
+    print(_NOTHING_ELSE if any(bounds.progress for bounds in search.states) else "The search has checked safety only.")
     is_only_section_5 = all(bounds.section == 5 for bounds in search.states)
-    _paragraph(f"It has never run {'§6 to §8, ' * is_only_section_5}{_NEVER_RUN}. To check those:")
+    proof = "This is no proof: a mistake may need more servers, terms or faults than these bounds allow."
+    _paragraph(proof if is_only_section_5 else f"{proof} {_LIMITS}")
+    _paragraph(f"The search has never run {'§6 to §8, ' * is_only_section_5}{_NEVER_RUN}. To check those:")
     if is_project():
         print(MARGIN + to_type([PYTHON_IN_VENV, "-m", "pytest", "tests/paper"]))
     print(MARGIN + hint("simulate", "--seeds", "0:20"))
 
 
-def _print(heading: str, search: Search) -> None:
+def _print(search: Search, verdict: str) -> None:
+    """Print what the search has covered, and then the verdict: the table is longer than a screen."""
     lines = list(map(str, search.states))
     if lines and not search.is_complete:
         lines[-1] += f": only the runs of up to {search.depth} steps"
-    print(*wrapped(heading, ""), "", sep="\n")
     for states, line in zip(search.states.values(), lines):
         print(*wrapped(line, f"{states:10,} states  "), sep="\n")
-    if _shortcuts_in(*search.states):
-        _paragraph(_shortcuts_in(*search.states))
-
-
-def _shortcuts_in(*all_bounds: Bounds) -> str:
-    return " ".join(text for name, text in _SHORTCUTS.items() if any(getattr(bounds, name) for bounds in all_bounds))
+    _paragraph(verdict)
 
 
 def _report_run(run: Run, source: str, test: Optional[Path]) -> None:
     what, detail = verdict_of(run.error)
-    heading = f"This is a shortest run that goes wrong within these bounds: {run.bounds}. {_shortcuts_in(run.bounds)}"
+    heading = f"This is a shortest run that goes wrong within these bounds: {run.bounds}."
     print(*wrapped(heading, ""), *wrapped(legend_of(run), ""), *lines_of(run), "", what, *wrapped(detail, ""), sep="\n")
     if test is not None:
         test.write_text(source, encoding="utf-8")
@@ -113,9 +104,9 @@ def _paragraph(text: str) -> None:
     print("", *wrapped(text, ""), sep="\n")
 
 
-def _show_progress(search: Search) -> None:
+def _show_progress(search: Search, total: int) -> None:
     bounds, states = list(search.states.items())[-1]
-    _overwrite_line(f"{states:,} states, {search.depth} steps deep: {bounds}")
+    _overwrite_line(f"Bounds {len(search.states)} of {total}, {states:,} states, {search.depth} steps deep: {bounds}")
 
 
 def _overwrite_line(text: str) -> None:

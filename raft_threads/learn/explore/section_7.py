@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import Any, NamedTuple, Optional
 
 from raft_threads import compaction
+from raft_threads.learn.checks.properties import SNAPSHOTS, InvariantViolation
 from raft_threads.learn.explore import section_6
 from raft_threads.learn.explore.section_5 import Act, Rpc, expect
 from raft_threads.log import LogEntry, SnapshotMetadata
@@ -35,9 +36,13 @@ class Server(section_6.Server):
             yield Act("take_snapshot")
 
     def take_snapshot(self) -> None:
-        """Write a snapshot, and then discard the entries that it replaces (Fig. 12)."""
+        """Write a snapshot, and then discard the entries that it replaces (Fig. 12). Raises InvariantViolation."""
         if compaction.has_something_to_compact(self.state):
             self.snapshot = Snapshot(compaction.snapshot_metadata(self.state), self.applied)
+            claimed, applied = self.snapshot.metadata.last_included_index, len(self.applied)
+            if claimed != applied:
+                text = f"It claims to end with entry {claimed}, but {self.name} has applied up to entry {applied}"
+                raise InvariantViolation(SNAPSHOTS, text)
             compaction.discard_what_it_replaces(self.state, self.snapshot.metadata)
 
     def call(self, peer: str, max_entries: int) -> Optional[Rpc]:

@@ -120,10 +120,8 @@ def _calls_of_rules(number: int, step: Step) -> list[str]:
         sends = [f'only_if(election.awaits_vote_of({name}, "{peer}"), {number}, "{otherwise}")']
         sends += [f"{late}request = election.vote_request({name})"]
     else:
-        rule, limits = (
-            "replication.handle_append_entries",
-            f"max_entries={act and act.arguments[1]}, max_bytes={ALL_BYTES}",
-        )
+        rule = "replication.handle_append_entries"
+        limits = f"max_entries={act and act.arguments[1]}, max_bytes={ALL_BYTES}"
         sends = [leads, f'{late}request = replication.append_entries_request({name}, "{peer}", {limits})']
     answers = [f"{late}reply = {rule}({peer}, {late}request)", f"run.save_and_apply({peer})"]
     return _parts_of(step, sends, answers, [f'{rule}_reply({name}, "{peer}", {late}request, {late}reply)', saves])

@@ -9,13 +9,14 @@ from itertools import count
 from pathlib import Path
 
 import pytest
-from edited_rules import WRONG, Edit, first_with
+from edited_rules import PROGRESS, RECOVERY, RESTARTS, SNAPSHOTS, WRONG, Edit, first_with
 from pages import ROOT
 from processes import environment
 from terminals import Terminal
 
 from raft_threads import election
 from raft_threads.learn.explore import choices, report
+from raft_threads.learn.explore.bounds import DEFAULT_BOUNDS
 from raft_threads.learn.rules import RULES
 from raft_threads.learn.simulation.watchdog import Calls
 from raft_threads.server.system.garbage import freezer
@@ -64,13 +65,69 @@ def test_a_picture_shows_that_a_server_does_not_know_what_is_committed(say):
     )
 
 
-def test_a_stuck_cluster_is_told_with_what_repeats_and_violates_nothing(say, monkeypatch):
-    monkeypatch.setattr(choices, "DEFAULT_BOUNDS", [first_with(restarts=True, progress=True, servers=3)])
-    said = say(WITHOUT + "F2.Leaders.3.2")
-    assert said.code == 1 and "violated" not in said.out
-    assert "4. From here on, the network is perfect. n1 times out" in said.out
-    assert "n2 rejects (no match at entry 1). That changes nothing" in in_one_line(said.out)
-    assert "The cluster is stuck.\nThe command is entry 3, but n1's commit_index stays at 0." in said.out
+@pytest.fixture
+def explore_with(say, monkeypatch):
+    """Return a function that makes an edit, searches within some bounds alone, and returns the text in one line."""
+
+    def explore(edit, bounds):
+        monkeypatch.setattr(choices, "DEFAULT_BOUNDS", [bounds])
+        with edit.in_place():
+            return words_of(say("run_demo.py explore"))
+
+    return explore
+
+
+def test_a_stuck_cluster_is_told_with_what_repeats_and_with_the_leaders_indexes(explore_with):
+    said = explore_with(WRONG["next_index is never backed up"], RECOVERY)
+    assert "4. From here on, the network is perfect. n1 times out" in said and "violated" not in said
+    assert "n2 rejects (no match at entry 1). That changes nothing" in said
+    assert "The cluster is stuck. The command in entry 3 is never applied on n1, n2 and n3." in said
+    assert "n1 has next_index {'n2': 2, 'n3': 2} and match_index {'n2': 0, 'n3': 0, 'n1': 3}." in said
+
+
+def test_a_stall_is_not_called_safe(explore_with):
+    said = explore_with(WRONG["match_index is one too low"], PROGRESS)
+    assert said.endswith("The search stops here, so it can't say if the rules are safe.")
+
+
+def test_without_a_leader_the_run_shows_the_requests_for_votes_that_change_nothing(explore_with):
+    said = explore_with(Edit("election.handle_request_vote", "adopt_newer_term(state, request.term)", "pass"), RECOVERY)
+    assert "n1 asks n3 for its vote in term 2; n3 grants it (it is in term 0). That changes nothing." in said
+
+
+def test_without_a_leader_the_run_shows_the_timeouts_that_start_no_election(explore_with):
+    edit = WRONG["a removed server never runs for election"]
+    assert "n1 times out. That changes nothing." in explore_with(edit, edit.bounds)
+
+
+@pytest.mark.parametrize(("index", "claimed"), [("commit_index", 2), ("last_applied - 1", 0)])
+def test_a_snapshot_that_claims_other_entries_than_were_applied_is_named_as_the_cause(explore_with, index, claimed):
+    said = explore_with(Edit("compaction.snapshot_metadata", "(state.last_applied)", f"(state.{index})"), SNAPSHOTS)
+    assert f"It claims to end with entry {claimed}, but n1 has applied up to entry 1." in said
+    assert "deletes" not in said and "Append-Only" not in said
+
+
+def test_a_state_machine_that_is_behind_last_applied_is_told_as_it_is(say, monkeypatch):
+    monkeypatch.setattr(choices, "DEFAULT_BOUNDS", [SNAPSHOTS])
+    with Edit("compaction.record_reset", "metadata.last_included_index", "state.commit_index").in_place():
+        said = in_one_line(say("run_demo.py explore").out)
+    assert "n2 applies entry 1, starting from its snapshot." in said
+    assert "n2 follower, term 1, commit 2 [=] [1] applied up to 1, last_applied 2" in said
+
+
+@pytest.mark.parametrize(
+    ("edit", "says"),
+    [
+        (Edit("election.vote_request", "log.last_term", "current_term", bounds=RESTARTS), ", with last_log_term=2;"),
+        (Edit("replication.append_entries_request", "=prev_log_term", "=1", bounds=PROGRESS), "with prev_log_term=1;"),
+        (WRONG["a follower forgets its vote when it hears from the leader"], "n3 accepts and forgets its vote for n1"),
+        (WRONG["a follower goes back to an older leader's term"], "n3 accepts and falls back to term 1"),
+        (WRONG["a denied vote is counted"], "n2 denies it (it has voted for n2); n1 becomes leader"),
+    ],
+    ids=lambda each: getattr(each, "function", ""),
+)
+def test_a_sentence_says_what_the_picture_does_not_show(explore_with, edit, says):
+    assert says in explore_with(edit, edit.bounds)
 
 
 @pytest.mark.parametrize(
@@ -79,23 +136,32 @@ def test_a_stuck_cluster_is_told_with_what_repeats_and_violates_nothing(say, mon
         ("S6.4", "An operator asks n1 to change the members to n1; n1 appends C_old,new as entry 2."),
         ("S6.4", "n2 leader, term 2, commit 0 [1] [1 C] (2 ) n1 n2 n3+n1"),
         ("S6.10", "n2 grants it; n1 becomes leader and steps down."),
-        (
-            "S7.1",
-            "n1 takes a snapshot of entry 1; n1 deletes entry 2. n1 leader, term 1, commit 2 [=] [=] applied up to 1",
-        ),
+        ("S7.1", "n1 takes a snapshot of entry 1. n1 leader, term 1, commit 2 [1] [1] applied up to 1"),
     ],
 )
 def test_the_steps_of_later_sections_are_told(say, rule, says):
     assert says in in_one_line(say(WITHOUT + rule).out)
 
 
-def test_the_all_clear_names_the_sizes_and_what_was_never_run(say, monkeypatch):
+def test_the_all_clear_ends_with_its_verdict_its_limits_and_what_was_never_run(say, monkeypatch):
     monkeypatch.setattr(choices, "DEFAULT_BOUNDS", [first_with(reads=1, progress=True), first_with(servers=5)])
     said = say("run_demo.py explore")
-    never_run = in_one_line(said.out).partition("It has never run")[2]
-    assert said.code == 0 and "2 and 5 servers" in in_one_line(said.out) and "§6" not in never_run
+    table, _, end = said.out.partition("No property of Figure 3 is violated")
+    assert said.code == 0 and table.count(" states  ") == 2 and " states  " not in end and end.count("\n") < 20
+    assert "confirmed by a single answer passes" in in_one_line(end) and "has tried" not in in_one_line(end)
+    never_run = in_one_line(end).partition("has never run")[2]
+    assert "§6" not in never_run
     for words in ("sessions", "extensions", "timers", "threads", "first_server.py", "pytest tests/paper", "simulate"):
         assert words in never_run
+
+
+def test_the_limits_that_the_all_clear_names_are_those_of_the_bounds():
+    assert not any(bounds.commands for bounds in DEFAULT_BOUNDS if bounds.servers == 5)
+    assert max(bounds.servers for bounds in DEFAULT_BOUNDS if bounds.reads) == 3
+
+
+def test_the_help_says_how_long_a_search_takes(say):
+    assert "about two minutes" in in_one_line(say("run_demo.py explore --help").out)
 
 
 def test_a_script_that_calls_explore_keeps_its_garbage_collector(say):
@@ -193,10 +259,11 @@ def test_a_rule_that_returns_no_message_is_told(say, function):
 def test_the_limit_on_states_ends_a_search_without_a_verdict(say):
     said = say("run_demo.py explore --terms 9 --max-states 2000")
     assert said.code == 2 and "only the runs of up to" in said.out and "--max-states" in said.out
+    assert " states  " not in said.out.partition("has reached its limit")[2]
 
 
 def test_ctrl_c_tells_what_was_covered(say, monkeypatch):
-    def interrupt(search):
+    def interrupt(search, total):
         raise KeyboardInterrupt
 
     monkeypatch.setattr(report, "_show_progress", interrupt)
@@ -204,6 +271,15 @@ def test_ctrl_c_tells_what_was_covered(say, monkeypatch):
     assert said.code == 130 and re.search(
         r" \d+ states 3 servers, 2 terms, restarts.*: only the runs of up to \d steps", in_one_line(said.out)
     )
+    assert said.out.endswith("Interrupted. So far, no property of Figure 3 is violated.\n")
+
+
+def test_the_progress_line_says_which_of_the_bounds_the_search_is_at(say, monkeypatch):
+    lines = []
+    monkeypatch.setattr(report, "_overwrite_line", lines.append)
+    monkeypatch.setattr(choices, "DEFAULT_BOUNDS", [first_with(servers=2), first_with(servers=5)])
+    say("run_demo.py explore")
+    assert lines[0].startswith("Bounds 1 of 2, ") and lines[-2].startswith("Bounds 2 of 2, ")
 
 
 @pytest.mark.parametrize(
@@ -248,8 +324,20 @@ def copy(tmp_path):
 
 
 def python_in(directory, *arguments):
-    settings = {**environment(), "PYTHONPATH": ""}
-    return subprocess.run([sys.executable, *arguments], cwd=directory, env=settings, capture_output=True, text=True)
+    settings = {**environment(), "PYTHONPATH": "", "PYTHONIOENCODING": "utf-8"}
+    command = [sys.executable, *arguments]
+    return subprocess.run(command, cwd=directory, env=settings, capture_output=True, encoding="utf-8")
+
+
+def test_a_file_of_rules_that_lacks_a_name_is_named_and_no_other_file_is_blamed(copy):
+    directory, edit = copy
+    edit("election.py", "def awaits_vote_of(", "def waits_for(")
+    said = python_in(directory, "run_demo.py", "explore")
+    assert said.returncode == 1 and "'awaits_vote_of'" in said.stdout and "former_names" not in said.stdout
+    for file in ("election.py", "log.py"):  # others use the first as a module, and import names from the second
+        (directory / "raft_threads" / file).write_bytes(b"")
+        said = python_in(directory, "run_demo.py", "explore")
+        assert said.returncode == 2 and re.fullmatch(rf".*raft_threads.{file} has no `\w+`, .*\n", said.stderr)
 
 
 @pytest.mark.repeats

@@ -10,6 +10,7 @@ from edited_rules import ONE_LEADER, RESTARTS, SAFE, STALE, STUCK, WRONG, Edit, 
 from raft_threads.learn.checks.properties import InvariantViolation
 from raft_threads.learn.explore import choices
 from raft_threads.learn.explore.bounds import DEFAULT_BOUNDS, QUICK_BOUNDS, Bounds
+from raft_threads.learn.explore.outside_state import NoVerdict
 from raft_threads.learn.explore.printing import verdict_of
 from raft_threads.learn.explore.search import Search
 from raft_threads.learn.explore.shortcuts import Renaming
@@ -120,7 +121,7 @@ def test_a_safe_edit_is_not_accused_within_the_bounds_where_it_matters(name, bou
 def is_taken(rule):
     try:
         return bool(choices.rule_to_leave_out(rule.id).loses)
-    except choices.CannotExplore:
+    except NoVerdict:
         return False
 
 
