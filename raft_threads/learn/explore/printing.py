@@ -179,7 +179,8 @@ def _answer(rpc: Rpc, voted_for: Optional[str]) -> str:
     term = f" (it is in term {rpc.reply.term})" if rpc.reply.term != rpc.request.term else ""
     if isinstance(rpc.request, RequestVote):
         vote = f" (it has voted for {voted_for})" if voted_for not in (None, rpc.sender) else ""
-        return ("grants it" if rpc.reply.vote_granted else "denies it") + (term or vote)
+        why = term if rpc.reply.term > rpc.request.term else vote or term
+        return ("grants it" if rpc.reply.vote_granted else "denies it") + why
     if isinstance(rpc.request, InstallSnapshot):
         return ("accepts" if rpc.reply.bytes_stored is None else "rejects") + term
     mismatch = f" (no match at entry {rpc.request.prev_log_index})"

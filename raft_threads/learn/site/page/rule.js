@@ -78,7 +78,7 @@ export class RuleCard {
     const loss = lossIn(answer);
     if (loss) this.tell(...this.words(loss));
     else if (answer.found) this.tellFound(answer.found);
-    else if (answer.trouble) this.tell("wrong", `No property of Figure 3 is violated here. But ${answer.trouble}.`, "A cluster that does nothing is safe, and useless.");
+    else if (answer.trouble) this.tell("wrong", `No property of Figure 3 is violated here. But ${answer.trouble}.`, "That one run doesn’t show that your rule is safe, either.");
     else {
       const searched = answer.searched ? `and a search through ${answer.searched}` : "but no other order of events";
       this.tell("open", "No violation was found, which doesn’t make your rule right.", `We tried this run, an election with a write and a crash, ${searched}. A mistake may need a longer run, or more servers. “Test it” compares your rule with the paper’s.`);
