@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import sys
 from contextlib import nullcontext  # it also stands for what once rewrote the streams
+from functools import cached_property
 from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder
 from importlib.util import find_spec
@@ -253,14 +254,13 @@ FORMER_CONTENTS = {
     "server.network.rpc_server.how_to_listen": "server.network.sockets.how_to_listen",
     "server.network.rpc_server.refuse_other_cluster": "server.network.hello.refuse_other_cluster",
     "server.network.rpc_server.sender_of": "server.network.hello.sender_of",
-    "server.operations.*": "server.operations.members.*",
-    "server.operations.change_members": "server.operations.members.change_members",
-    "server.operations.take_snapshot": "server.operations.snapshot.take_snapshot",
-    "server.operations.transfer_leadership": "server.operations.transfer.transfer_leadership",
+    "server.operations.CHECK_CLIENT_EVERY": "server.operations.members.CHECK_CLIENT_EVERY",
+    "server.operations.PATIENCE_WITH_LEARNERS": "server.operations.members.PATIENCE_WITH_LEARNERS",
     "server.operations.wait_for_next_leader": "server.operations.transfer.wait_for_next_leader",
     "server.process.raft_server.LockOfAnotherProcess": "server.process.forks.LockOfAnotherProcess",
     "server.process.raft_server.is_held": "server.process.ctrl_c.is_held",
-    "server.safeguards.*": "server.safeguards.impossible_messages.*",
+    "server.safeguards.MOST_TERMS_AHEAD": "server.safeguards.impossible_messages.MOST_TERMS_AHEAD",
+    "server.safeguards.SafetyViolation": "server.safeguards.impossible_messages.SafetyViolation",
     "server.safeguards.has_lost_entries": "server.safeguards.impossible_messages.has_lost_entries",
     "server.waiting_clients.*": "server.network.client_messages.*",
     "server.waiting_clients.CommandFailed": "server.network.client_messages.NotExecuted",
@@ -306,7 +306,10 @@ def names_of(former: str) -> Callable[[str], Any]:
     """Return a `__getattr__` for the module that succeeds `former`: it finds what only `former` had."""
 
     def __getattr__(name: str) -> Any:
-        successor = FORMER_CONTENTS.get(f"{former}.{name}")
+        if name == "__all__":  # `import *` asks for it
+            moved = [key.rpartition(".")[2] for key in FORMER_CONTENTS if key.rpartition(".")[0] == former]
+            return [each for each in (*vars(import_module(f"raft_threads.{former}")), *moved) if each[0].isalpha()]
+        successor = FORMER_CONTENTS.get(f"{former}.{name}") or FORMER_NAMES.get(f"{former}.{name}")
         if successor is None and name[:1].isupper():  # other names may be those of modules
             successor = FORMER_CONTENTS.get(f"{former}.*")
         if successor is None:
@@ -334,15 +337,14 @@ def _of_each_connection(field: str) -> property:
 
 def _after_each_step(monitor: Any) -> Any:
     """Return a list of functions that `react` calls. Only a program that asks for it pays for it."""
-    if "follow_ups" not in vars(monitor):
-        monitor.follow_ups = [monitor.follow_members]
-        monitor.follow_members = lambda: [follow_up() for follow_up in monitor.follow_ups]
-    return monitor.follow_ups
+    follow_ups = [monitor.follow_members]
+    monitor.follow_members = lambda: [follow_up() for follow_up in monitor.after_each_step]
+    return follow_ups
 
 
 _FORMER_MEMBERS = {
     **{name: _method_that_calls(function) for name, function in _FORMER_METHODS.items()},
-    "server.monitor.Monitor.after_each_step": property(_after_each_step),
+    "server.monitor.Monitor.after_each_step": cached_property(_after_each_step),
     "server.network.rpc_server.RpcServer.deadlines": _of_each_connection("deadline"),
     "server.network.rpc_server.RpcServer.working_since": _of_each_connection("working_since"),
 }
@@ -361,6 +363,8 @@ def add_names_of(former: str, module: Any) -> None:
         module_name, class_name, attribute = name.rsplit(".", 2)
         if module_name == former:
             setattr(getattr(module, class_name), attribute, member)
+            if isinstance(member, cached_property):
+                member.attrname = attribute
 
 
 def find_former_names() -> None:

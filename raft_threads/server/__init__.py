@@ -1,12 +1,13 @@
 """Everything that runs (§5). The files here are one node: a lock, and the threads that share it.
 
-It may import the paper. Read `node.py` first, then `monitor.py`. An election goes through `election_thread.py`,
+Read `node.py` first, then `monitor.py`, which has the lock. An election goes through `election_thread.py`,
 `disk_thread.py`, `peer_thread.py` and the other server's `handlers.py`; a write then ends in `apply_thread.py`.
 
-Each folder may import those below it:
+All of it may import the paper's modules, and what is below it in this list. The node is below `process`, and its
+threads are below `operations`:
 
-    process/      a node in a real process: RaftServer, `serve`, its clients; stopping, Ctrl-C, forks
-    operations/   what a caller asks of a node beyond one command: other members, a transfer, a snapshot
+    process/      a node in a real process: RaftServer, `serve`, the port for clients; stopping, Ctrl-C, forks
+    operations/   what a caller asks of a node beyond one command: a membership change, a transfer, a snapshot
     safeguards/   what the paper doesn't need: a state machine that fails, two clusters, impossible messages
     client/       the client library
     network/      blocking sockets, and the format of messages

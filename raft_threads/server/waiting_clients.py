@@ -186,7 +186,7 @@ def answer_operator(waiting: WaitingCallers, state: State, was_catching_up: bool
 
 
 def end_futile_waits(waiting: WaitingCallers, state: State) -> None:
-    """Fail the reads of a former leader, and the commands whose outcome it will never learn (§8).
+    """Fail the reads of a former leader, and the commands whose outcome it may never learn (§8).
 
     Its other commands keep waiting, because the next leader will tell it what was committed at their indexes.
     """

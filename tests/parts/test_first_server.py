@@ -11,7 +11,8 @@ import subprocess
 import sys
 from io import BytesIO
 from pathlib import Path
-from threading import Lock
+from queue import SimpleQueue
+from threading import Event, Lock
 from types import SimpleNamespace
 from typing import Any, cast
 
@@ -129,6 +130,23 @@ def test_a_server_that_is_alone_says_that_it_knows_of_no_leader(tmp_path: Path) 
     with watched_cluster(tmp_path) as cluster:
         cluster.start("n1")
         assert cluster.tell("n1", "x=5") == "not known to be committed: this server knows of no leader"
+
+
+def test_a_command_that_is_stuck_is_overtaken_by_log_but_not_by_a_later_command(capsys) -> None:
+    majority_is_back, done = Event(), SimpleQueue()
+
+    def put(command: str) -> bool:
+        if command == "stuck":
+            majority_is_back.wait(PATIENCE)
+        done.put(command)
+        return True
+
+    server = SimpleNamespace(put=put, changed=Lock(), state=State(id="n1", servers=NAMES))
+    with pytest.raises(StopIteration):
+        answer(server, cast(Any, SimpleNamespace(get=iter(["stuck", "later", "log"]).__next__)))
+    assert capsys.readouterr().out == "\n"
+    majority_is_back.set()
+    assert [done.get(timeout=PATIENCE) for _ in range(2)] == ["stuck", "later"]
 
 
 def test_a_server_goes_on_while_its_log_is_printed(monkeypatch: pytest.MonkeyPatch) -> None:

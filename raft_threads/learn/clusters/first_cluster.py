@@ -11,7 +11,7 @@ from queue import SimpleQueue
 from subprocess import PIPE, Popen
 from tempfile import TemporaryDirectory
 from threading import Thread
-from typing import Any
+from typing import Any, Optional
 
 from raft_threads.server.system.platforms import APART
 
@@ -54,6 +54,7 @@ def serve(server_class: Any, name: str, ports: Mapping[str, int]) -> None:
 
 def answer(server: Any, lines: SimpleQueue[str]) -> None:
     """Answer each line. A command may wait for a majority forever, so it gets a thread, and `log` still works."""
+    putting: Optional[Thread] = None
     while True:
         line = lines.get()
         if line == "log":
@@ -62,12 +63,14 @@ def answer(server: Any, lines: SimpleQueue[str]) -> None:
             # Without the lock: while a slow terminal took all this, the server would send no heartbeats.
             print(" ".join(f"{entry.term}:{entry.command.decode()}" for entry in entries), flush=True)
         else:
-            putting = Thread(target=_put, args=[server, line], daemon=True)
+            putting = Thread(target=_put, args=[server, line, putting], daemon=True)
             putting.start()
-            putting.join(1)  # so that commands keep their order
+            putting.join(1)  # so `log` overtakes only a command that is stuck
 
 
-def _put(server: Any, command: str) -> None:
+def _put(server: Any, command: str, earlier: Optional[Thread]) -> None:
+    if earlier is not None:
+        earlier.join()  # commands and their answers keep their order
     is_committed = server.put(command)
     leader = server.state.leader_id
     why = f"{leader} leads" if leader else "this server knows of no leader"

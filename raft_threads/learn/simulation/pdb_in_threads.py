@@ -13,7 +13,7 @@ import threading
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from functools import partial
-from itertools import takewhile
+from itertools import islice, takewhile
 from traceback import walk_tb
 from types import FrameType
 from typing import Any, Callable, Optional
@@ -21,7 +21,6 @@ from typing import Any, Callable, Optional
 from raft_threads.learn.simulation.debuggers import (
     OpenPrompts,
     debugger_behind,
-    is_at_a_prompt,
     stack_of,
     stopped_at,
     watch_running_functions,
@@ -118,10 +117,13 @@ def set_trace(original: Any) -> Any:
 
 
 def _set_stopinfo(original: Any) -> Any:
-    """Begin a Step whenever a key makes the program go on. Up to its first prompt, pdb needs none."""
+    """Begin a Step whenever a key makes the program go on. A pdb that is starting, or inside of `debug`, gets none."""
 
     def begin_step(debugger: Any, stopframe: Optional[FrameType], *details: Any, **more: Any) -> None:
-        frame = stopped_at(sys._getframe()) if is_at_a_prompt(sys._getframe()) else None
+        frame = stopped_at(sys._getframe())
+        # At a `--Call--`, only the caller is traced yet.
+        if debugger not in [debugger_behind(each.f_trace) for each in islice(stack_of(frame), 2)]:
+            frame = None
         debugger.step = frame and Step(debugger, frame, getattr(debugger, "step", None))
         watch_running_functions(debugger, frame)
         original(debugger, stopframe, *details, **more)

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import replace
+from traceback import walk_tb
 from typing import Optional
 
 from raft_threads.configuration import Configuration
-from raft_threads.entry_format import BadCommand
+from raft_threads.server.monitor import Monitor
 from raft_threads.server.network.addresses import Address
 from raft_threads.server.network.client_messages import (
     MACHINE_FAILED,
@@ -67,12 +68,15 @@ class ClientService:
             return self._answer_other(request)
         except NotLeader as error:
             return Refusal(error.outcome, str(error), error.leader_id, self._address_of(error.leader_id))
-        except (QueryFailed, BadCommand) as error:  # clients retry after a Refusal, but not after an error
+        except QueryFailed as error:  # clients retry after a Refusal, but not after an error
             raise RequestRefused(str(error)) from error
         except NoResult as error:
             return Refusal(error.outcome, str(error))
-        except ValueError as error:  # an observer may raise one after the append
-            return Refusal(OutcomeUnknown.outcome, f"the server has failed with {error!r}")
+        except ValueError as error:
+            # `react` calls the observers after the append. Only a check before that may say "not executed".
+            if any(frame.f_code is Monitor.react.__code__ for frame, _ in walk_tb(error.__traceback__)):
+                return Refusal(OutcomeUnknown.outcome, f"an observer has failed with {error!r}")
+            raise RequestRefused(str(error)) from error
 
     def _answer_other(self, request: Message) -> Message:
         """Answer a request that is no command: those of §8 first, then those of operators."""

@@ -105,8 +105,8 @@ class RaftServer:
             )
             self._directory_thread = DirectoryThread(self.node.monitor, self.node.disk, storage)
             self._clients = ClientService(self.node, addresses, transport.peers)
-            self._forks = ForkGuard(self.node, lambda: [*transport.descriptors(), *storage.descriptors()])
-            self._stopper = Stopper(self.node, transport.has_thread, self._forks)
+            self._fork_guard = ForkGuard(self.node, lambda: [*transport.descriptors(), *storage.descriptors()])
+            self._node_stopper = Stopper(self.node, transport.has_thread, self._fork_guard)
             opened.pop_all()  # all is well: nothing is closed before the server stops
 
     def __enter__(self: _Server) -> _Server:
@@ -119,10 +119,10 @@ class RaftServer:
 
     def start(self) -> None:
         """Start serving. Raises RuntimeError, and changes nothing, if the server was started or stopped before."""
-        with self._forks.starting_or_stopping:
+        with self._fork_guard.starting_or_stopping:
             with self.node.monitor.lock:
                 self.node.check_that_it_is_new()
-            self._forks.claim(self)
+            self._fork_guard.claim(self)
             warn_if_used_before(self.id, self._state_machine)
             try:
                 self.node.start()
@@ -139,15 +139,15 @@ class RaftServer:
         unless the server may in turn be waiting for the caller: docs/your-own.md lists those cases. A signal handler
         should not `wait` if the code that it interrupts may hold a lock that the state machine needs.
         """
-        if not self._forks.runs_elsewhere(self):
-            self._stopper.stop(wait)
+        if not self._fork_guard.runs_elsewhere(self):
+            self._node_stopper.stop(wait)
 
     def leave_to_parent(self) -> None:
         """Give up a forked copy of a server that another process runs.
 
         Otherwise it would keep port and directory from a restarted server, and its `stop` would end real connections.
         """
-        self._forks.disarm_copy()
+        self._fork_guard.disarm_copy()
 
     def _answer_client(self, request: Message) -> Message:
         return self._clients.handle(request)

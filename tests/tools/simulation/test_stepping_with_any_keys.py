@@ -130,6 +130,16 @@ print("the end")
         assert walk.line == 'print("the end")' and "Killed" not in terminal.text
 
 
+def test_debug_steps_through_an_expression_and_the_keys_then_work_as_before():
+    with Terminal([*TRACE, AN_ELECTION]) as terminal:
+        walk = Walk(terminal)
+        walk.keys("s s")
+        terminal.type("debug print('looked', 6 * 7)")
+        terminal.read_until("((Pdb)) ")
+        assert "looked 42" in terminal.ask("c").partition("LEAVING")[0]
+        assert walk.type("s")[2] == "start_election"
+
+
 KEYS = {"s": 12, "n": 6, "r": 2, "u": 3, "d": 1, "unt": 1, "turn": 1}
 
 
