@@ -13,7 +13,7 @@ def refuse_unwritable(parser: argparse.ArgumentParser, option: str, path: Path) 
     """
     is_new = not path.exists()
     try:
-        open(path, "a").close()
+        open(path, "ab").close()
         if is_new:
             path.unlink()
     except OSError as error:

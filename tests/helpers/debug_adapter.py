@@ -13,7 +13,7 @@ class Session:
     """One run of an entry of launch.json. A context manager that ends it."""
 
     def __init__(self, entry):
-        text = (ROOT / ".vscode" / "launch.json").read_text().replace("${workspaceFolder}", ROOT.as_posix())
+        text = (ROOT / ".vscode" / "launch.json").read_text("utf-8").replace("${workspaceFolder}", ROOT.as_posix())
         (self._entry,) = (each for each in json.loads(text)["configurations"] if each["name"] == entry)
         command = [sys.executable, "-m", "debugpy.adapter"]
         self._adapter = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
@@ -29,7 +29,7 @@ class Session:
 
     def run_to(self, file, text):
         """Start the program with a breakpoint at the first line of `file` that has `text`."""
-        line = next(number for number, each in enumerate(file.read_text().splitlines(), 1) if text in each)
+        line = next(number for number, each in enumerate(file.read_text("utf-8").splitlines(), 1) if text in each)
         self._ask("initialize", adapterID="debugpy", pathFormat="path", linesStartAt1=True)
         self._send("launch", **{**self._entry, "console": "internalConsole", "cwd": str(ROOT)})
         self._wait_for(event="initialized")

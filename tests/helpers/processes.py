@@ -64,7 +64,7 @@ def wait_until(predicate: Callable[[], bool], otherwise: str) -> None:
 def main_thread_is_busy(pid: int) -> bool:
     """Return whether it runs, or would if it had a core; False where only the system can tell, as on macOS."""
     stat = Path(f"/proc/{pid}/task/{pid}/stat")
-    return stat.exists() and " R " in stat.read_text()
+    return stat.exists() and " R " in stat.read_text(encoding="utf-8")
 
 
 class ServeProcess(ServerProcess):

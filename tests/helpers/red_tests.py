@@ -94,7 +94,7 @@ class RedTests:
         """Go through the rules, instead of the tests."""
         items = {item.nodeid: item for item in session.items}
         self._output.write_text(
-            json.dumps({name: self._runs(stop, items[stop.test_id]) for name, stop in STOPS.items()})
+            json.dumps({name: self._runs(stop, items[stop.test_id]) for name, stop in STOPS.items()}), encoding="utf-8"
         )
         return True
 

@@ -49,7 +49,7 @@ class SimulatedRuns:
         report: list[str] = []
         for number, (cluster, trace) in enumerate(self._clusters, 1):
             file, diagram = directory / f"run-{number}.jsonl", directory / f"run-{number}.svg"
-            file.write_text(header_line(trace.header) + "".join(map(record_line, trace.records)))
+            file.write_text(header_line(trace.header) + "".join(map(record_line, trace.records)), encoding="utf-8")
             report.append(f"trace: {file}")
             with suppress(NothingToDraw):
                 write_svg(Run(trace), diagram, self._title)

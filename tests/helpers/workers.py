@@ -96,7 +96,7 @@ class Worker:
         self._session = session
         self._numbers = {test: number for number, test in enumerate(session.items)}
         self._results: list[tuple[pytest.Item, list[pytest.TestReport]]] = []
-        self._output = tempfile.TemporaryFile("w+", errors="replace")
+        self._output = tempfile.TemporaryFile("w+", encoding="utf-8", errors="replace")
         self._connection, theirs = Pipe()
         self._has_ended, is_alive = Pipe(duplex=False)
         sys.stdout.flush()

@@ -235,7 +235,7 @@ def test_every_thread_has_a_name_that_says_whose_it_is() -> None:
         names = {thread.name for thread in set(threading.enumerate()) - before}
     peers = {"n1/peer-n2", "n1/peer-n3", "n1/heartbeat-n2", "n1/heartbeat-n3"}
     assert names == {"n1/election-timer", "n1/disk", "n1/apply", "n1/snapshot"} | peers
-    page = (Path(__file__).parent.parent.parent / "docs" / "threads.md").read_text()
+    page = (Path(__file__).parent.parent.parent / "docs" / "threads.md").read_text(encoding="utf-8")
     assert names <= set(re.findall(r"n1/[\w-]+", page))
 
 

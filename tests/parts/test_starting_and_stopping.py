@@ -152,7 +152,7 @@ def test_a_type_checker_knows_the_public_names_and_no_others(tmp_path, monkeypat
     monkeypatch.chdir(Path(raft_threads.__file__).parents[1])
     program = f"from raft_threads import {', '.join(raft_threads.PUBLIC)}\n"
     program += "from raft_threads import Clinet\nClient({}).execute('count')\n"
-    (tmp_path / "mine.py").write_text(program)
+    (tmp_path / "mine.py").write_text(program, encoding="utf-8")
     errors = [line for line in api.run([str(tmp_path / "mine.py")])[0].splitlines() if ": error: " in line]
     assert len(errors) == 2 and 'no attribute "Clinet"' in errors[0] and 'expected "bytes"' in errors[1]
 

@@ -101,7 +101,7 @@ def test_the_timeout_of_a_clients_command_does_not_count_a_suspension(say, suspe
 def test_the_timeout_of_check_history_does_not_count_a_suspension(say, suspend, monkeypatch, tmp_path):
     go_on, rounds = linearizability._KeyCheck.go_on, iter([suspend])
     monkeypatch.setattr(linearizability._KeyCheck, "go_on", lambda check: next(rounds, lambda: go_on(check))())
-    (tmp_path / "history").write_text("1 :invoke :read nil\n1 :ok :read nil")
+    (tmp_path / "history").write_text("1 :invoke :read nil\n1 :ok :read nil", encoding="utf-8")
     assert say("check-history", tmp_path / "history").code == 0
 
 

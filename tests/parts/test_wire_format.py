@@ -303,7 +303,7 @@ def test_a_follower_takes_as_much_as_a_leader_sends() -> None:
     """docs/wire-format.md: what a server sends at most, and what it takes at most."""
     assert Options().max_entries_per_message <= wire.MAX_LINES
     assert peer_thread.MAX_BYTES_PER_MESSAGE + wire.MAX_HEADER_BYTES <= wire.MAX_FRAME_BYTES
-    page = (Path(__file__).parent.parent.parent / "docs" / "wire-format.md").read_text()
+    page = (Path(__file__).parent.parent.parent / "docs" / "wire-format.md").read_text(encoding="utf-8")
     assert f"at most {Options().max_entries_per_message:,} entries and 1 MiB of them" in page
     assert peer_thread.MAX_BYTES_PER_MESSAGE == 1024 * 1024
     assert Options().max_chunk_bytes == 256 * 1024 <= MAX_COMMAND_BYTES

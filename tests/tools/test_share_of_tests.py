@@ -18,7 +18,7 @@ def test_long(): pass
 
 
 def run_share(folder, *options):
-    (folder / "test_some.py").write_text(TESTS)
+    (folder / "test_some.py").write_text(TESTS, encoding="utf-8")
     plugin = ["-p", "tests.helpers.share_of_tests", "-o", "timeout=60"]
     command = [sys.executable, "-m", "pytest", "-v", *plugin, str(folder), *options]
     return subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True).stdout

@@ -75,7 +75,7 @@ def cpu_seconds(processes: Mapping[str, int]) -> dict[str, float]:
         if pid == os.getpid():
             used[name] = time.process_time()
         elif PROC.exists():
-            fields = (PROC / str(pid) / "stat").read_text().rpartition(")")[2].split()
+            fields = (PROC / str(pid) / "stat").read_text("utf-8").rpartition(")")[2].split()
             used[name] = (int(fields[11]) + int(fields[12])) / TICKS_PER_SECOND
         else:
             used[name] = 0.0
@@ -86,5 +86,5 @@ def busy_seconds() -> float:
     """Return how many seconds all cores have been busy, or used by the virtual machine's host; 0 without /proc."""
     if not PROC.exists():
         return 0.0
-    user, nice, system, _idle, _wait, *interrupts_and_stolen = map(int, (PROC / "stat").read_text().split()[1:9])
+    user, nice, system, _idle, _wait, *interrupts_and_stolen = map(int, (PROC / "stat").read_text("utf-8").split()[1:9])
     return (user + nice + system + sum(interrupts_and_stolen)) / TICKS_PER_SECOND

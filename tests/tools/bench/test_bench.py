@@ -150,7 +150,9 @@ def test_what_the_host_takes_away_counts_as_used_by_others(tmp_path: Path, monke
     monkeypatch.setattr(rounds, "PROC", tmp_path)
     busy = []
     for ours, idle, stolen in ((100, 1000, 10), (250, 1120, 40)):
-        (tmp_path / "stat").write_text(f"cpu  {ours} 0 0 {idle} 0 0 0 {stolen} 0 0\ncpu0 1 0 0 0 0 0 0 0 0 0\n")
+        (tmp_path / "stat").write_text(
+            f"cpu  {ours} 0 0 {idle} 0 0 0 {stolen} 0 0\ncpu0 1 0 0 0 0 0 0 0 0 0\n", "utf-8"
+        )
         busy.append(rounds.busy_seconds() * os.sysconf("SC_CLK_TCK"))
     assert busy == pytest.approx([110, 290])
 
@@ -195,7 +197,7 @@ def test_it_measures_real_processes_and_writes_down_every_round(tmp_path: Path) 
     assert done.returncode == 0, done.stderr
     assert "an fsync" in done.stdout and "get 10 B, 64 clients" in done.stdout
     assert "1 of 1 parts" in done.stderr
-    found = json.loads(written.read_text())
+    found = json.loads(written.read_text(encoding="utf-8"))
     assert found["works"]["get 10 B, 64 clients"][0]["rate"] > 0
     assert found["floor"][0].keys() == {"fsync", "round_trip", "chain"}
     assert list(data.iterdir()) == []

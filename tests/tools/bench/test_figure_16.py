@@ -134,7 +134,7 @@ def test_what_was_measured_can_be_kept_and_shown_again(say: Say) -> None:
     assert first.code == 0 and "4 of 4 trials" in first.err
     assert say("figure-16 --from kept.json") == (0, first.out, "")
     write_results(read_results(Path("kept.json")), Path("again.json"))
-    assert json.loads(Path("again.json").read_text()) == json.loads(Path("kept.json").read_text())
+    assert json.loads(Path("again.json").read_text("utf-8")) == json.loads(Path("kept.json").read_text("utf-8"))
 
 
 def test_without_matplotlib_the_plot_says_how_to_get_it(say: Say, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -146,6 +146,6 @@ def test_without_matplotlib_the_plot_says_how_to_get_it(say: Say, monkeypatch: p
 
 @pytest.mark.parametrize("content", ["", "{}", '{"format": "raft_threads figure 16, 2"}'])
 def test_a_file_that_holds_no_results_is_refused_in_one_line(content: str, say: Say) -> None:
-    Path("results.json").write_text(content)
+    Path("results.json").write_text(content, encoding="utf-8")
     code, _, err = say("figure-16 --from results.json")
     assert (code, err.count("\n")) == (1, 1)

@@ -21,8 +21,8 @@ def processes() -> list[tuple[str, ...]]:
     found: list[tuple[str, ...]] = []
     for process in Path("/proc").glob("[0-9]*"):
         with suppress(OSError):  # it has ended since
-            state, parent = (process / "stat").read_text().rpartition(")")[2].split()[:2]
-            command = (process / "cmdline").read_text(errors="replace").replace("\0", " ")
+            state, parent = (process / "stat").read_text(encoding="utf-8").rpartition(")")[2].split()[:2]
+            command = (process / "cmdline").read_text(errors="replace", encoding="utf-8").replace("\0", " ")
             found.append((process.name, parent, state, command))
     return found
 

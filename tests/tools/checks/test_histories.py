@@ -152,7 +152,7 @@ GOOD = [event("invoke", "put", "1"), event("ok", "put"), event("invoke", "get"),
 
 def checked(say: Say, *lines: str) -> Said:
     """Check a history of these lines."""
-    Path("h").write_text("".join(line + "\n" for line in lines))
+    Path("h").write_text("".join(line + "\n" for line in lines), encoding="utf-8")
     code, out, err = say("check-history h")
     return Said(code, without_time(out), err)
 
@@ -202,7 +202,7 @@ def test_a_file_that_is_not_a_history_is_exit_code_2_and_one_line(say: Say, monk
 
 def typed(text: str) -> io.TextIOWrapper:
     """Return a standard input with this text."""
-    return io.TextIOWrapper(io.BytesIO(text.encode()))
+    return io.TextIOWrapper(io.BytesIO(text.encode()), encoding="utf-8")
 
 
 @pytest.mark.parametrize(
@@ -235,17 +235,17 @@ def test_an_absent_key_that_was_read_as_empty_text_is_explained(say: Say) -> Non
 
 def test_the_pages_example_gives_what_the_page_says(tmp_path: Path) -> None:
     """docs/histories.md: file, command and output, as a user runs it."""
-    history, session = re.findall(r"```\n(.*?)```", PAGE.read_text(), re.DOTALL)
+    history, session = re.findall(r"```\n(.*?)```", PAGE.read_text(encoding="utf-8"), re.DOTALL)
     command, expected = session.split("\n", 1)
     assert command == "$ python3 run_demo.py check-history stale.jsonl"
-    (tmp_path / "stale.jsonl").write_text(history)
+    (tmp_path / "stale.jsonl").write_text(history, encoding="utf-8")
     done = run("check-history", "stale.jsonl", cwd=tmp_path)
     assert (done.returncode, done.stderr) == (1, "")
     assert without_time(done.stdout) == without_time(expected)
 
 
 def test_the_page_lists_every_type_and_every_operation() -> None:
-    first_cells = re.findall(r"^\| (`[^|]*) \|", PAGE.read_text(), re.MULTILINE)
+    first_cells = re.findall(r"^\| (`[^|]*) \|", PAGE.read_text(encoding="utf-8"), re.MULTILINE)
     listed = {name for cell in first_cells for name in re.findall(r"`(\w+)`", cell)}
     assert {*TYPES, *NAMES} <= listed
     assert listed - {*TYPES, *NAMES} == {"process", "type", "f", "key", "value", "time"}

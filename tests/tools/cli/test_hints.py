@@ -81,7 +81,7 @@ def place_in(folder: Path, start: str, **variables: str) -> Place:
     """Put the files that our commands read into `folder`."""
     shutil.copy(ROOT / "tests/tools/your_raft/printed/vote-forgotten/all.jsonl", folder / "wrong.jsonl")
     shutil.copy(ROOT / "docs/my_raft.py", folder / "raft.py")
-    (folder / "history.jsonl").write_text("".join(f"{json.dumps(line)}\n" for line in HISTORY))
+    (folder / "history.jsonl").write_text("".join(f"{json.dumps(line)}\n" for line in HISTORY), encoding="utf-8")
     environment = {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}
     return Place(folder, {**environment, "COLUMNS": "300", "BROWSER": "true", **variables}, start)
 
@@ -232,7 +232,7 @@ def test_a_saved_page_names_the_installed_program_without_a_path(monkeypatch: py
 
 def test_the_source_distribution_has_what_its_readme_begins_with() -> None:
     """The demo, and the tests with all files that they read."""
-    lines = (ROOT / "MANIFEST.in").read_text().split()
+    lines = (ROOT / "MANIFEST.in").read_text(encoding="utf-8").split()
     assert {"run_demo.py", "docs", "tests", ".ci/run", ".vscode/launch.json"} <= set(lines)
     folders = {path.parent.relative_to(ROOT).as_posix() for path in (ROOT / "docs").rglob("*.md")}
-    assert all(f"= {folder}/*.md" in (ROOT / "setup.cfg").read_text() for folder in folders)
+    assert all(f"= {folder}/*.md" in (ROOT / "setup.cfg").read_text(encoding="utf-8") for folder in folders)

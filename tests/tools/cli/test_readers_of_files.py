@@ -48,7 +48,7 @@ def stale_read(process=1, value=2):
 @pytest.fixture
 def trace():
     """A trace with one record of each kind."""
-    return (ROOT / "tests" / "released" / "records.trace").read_text()
+    return (ROOT / "tests" / "released" / "records.trace").read_text(encoding="utf-8")
 
 
 # Exit code 1 means "wrong"

@@ -77,10 +77,10 @@ run_demo.py check-trace run.trace -o run.trace: -o needs a file of its own
 @pytest.mark.parametrize("line", WRONG.strip().splitlines())
 def test_a_wrong_argument_gets_one_clear_error(line: str, say: Say, tmp_path: Path) -> None:
     """And files that exist stay as they are."""
-    (tmp_path / "run.trace").write_text("of yesterday")
+    (tmp_path / "run.trace").write_text("of yesterday", encoding="utf-8")
     typed, _, complaint = line.partition(": ")
     code, out, err = say(typed)
     assert (code, out) == (2, "")
     last = err.splitlines()[-1]
     assert last.startswith(typed.split()[0]) and "error: " in last and complaint in last
-    assert (tmp_path / "run.trace").read_text() == "of yesterday"
+    assert (tmp_path / "run.trace").read_text(encoding="utf-8") == "of yesterday"

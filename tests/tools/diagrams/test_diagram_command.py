@@ -108,7 +108,7 @@ def test_the_command_draws_beside_the_trace_or_where_it_is_told(say: Say, traced
     words = words_in(ElementTree.parse("run.svg").getroot())
     assert {"run.trace", "seed 7, 0.000 to 0.025 s"} <= set(words)
     assert say("diagram run.trace -o other --from 0.005 --to 0.010").code == 0
-    assert "candidate, term 1" not in Path("other").read_text()
+    assert "candidate, term 1" not in Path("other").read_text(encoding="utf-8")
 
 
 def test_the_command_writes_text_to_standard_output_or_a_file(say: Say, traced: Callable[..., None]) -> None:
@@ -117,7 +117,7 @@ def test_the_command_writes_text_to_standard_output_or_a_file(say: Say, traced: 
     code, output, errors = say("diagram run.trace --text")
     assert (code, output.splitlines(), errors) == (0, draw_text(small().run()), "")
     assert say("diagram run.trace --text -o run.txt --width 30") == (0, "", "")
-    assert Path("run.txt").read_text().splitlines() == draw_text(small().run(), width=30)
+    assert Path("run.txt").read_text(encoding="utf-8").splitlines() == draw_text(small().run(), width=30)
 
 
 def test_a_long_run_is_drawn_from_its_beginning(say: Say, traced: Callable[..., None]) -> None:
@@ -159,8 +159,8 @@ def test_what_is_wrong_is_said_in_one_line_and_the_trace_stays_as_it_is(
     traced(small())
     before = Path("run.trace").read_bytes()
     header = before.decode().splitlines()[0] + "\n"
-    Path("damaged.trace").write_text(header + "{\n")
-    Path("empty.trace").write_text(header)
+    Path("damaged.trace").write_text(header + "{\n", encoding="utf-8")
+    Path("empty.trace").write_text(header, encoding="utf-8")
     exit_code, output, errors = say(f"diagram {arguments}")
     assert (exit_code, output) == (code, "")
     last = errors.splitlines()[-1]

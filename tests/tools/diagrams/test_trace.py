@@ -48,7 +48,7 @@ from raft_threads.server.events.trace_values import writer_of
 from raft_threads.state import Role
 
 ROOT = Path(__file__).resolve().parents[3]
-PAGE = (ROOT / "docs" / "trace-format.md").read_text()
+PAGE = (ROOT / "docs" / "trace-format.md").read_text(encoding="utf-8")
 STATE = StateSummary(3, Role.LEADER, "n1", None, 4, 3, 5, 2)
 ENTRIES = (
     LogEntry(1, 1, NO_OP, b""),
@@ -214,7 +214,7 @@ CUT = record_line(environment.LinksCut(7.25, (("n1", "n2"), ("n2", "n1"))))
 def test_damage_is_named_with_its_line_in_one_line(tmp_path: Path, lines: list[str], complaint: str) -> None:
     """docs/trace-format.md: a reader refuses what it does not know."""
     path = tmp_path / "run.trace"
-    path.write_text("".join(lines))
+    path.write_text("".join(lines), encoding="utf-8")
     with pytest.raises(BadTrace) as failure:
         read_trace(path)
     assert complaint in str(failure.value)

@@ -179,9 +179,9 @@ def test_the_benchmarks_parts_are_those_of_the_page() -> None:
 
 def test_the_readmes_test_command_is_what_ci_runs_word_for_word() -> None:
     """`.ci/run` calls it. The demo and the tests are the README's first two boxes."""
-    commands = re.findall(r"```\n(.*?)\n```", (ROOT / "README.md").read_text(), re.DOTALL)
+    commands = re.findall(r"```\n(.*?)\n```", (ROOT / "README.md").read_text(encoding="utf-8"), re.DOTALL)
     assert commands[0] == "python3 run_demo.py"
-    assert commands[1] in (ROOT / ".ci" / "run").read_text().splitlines()
+    assert commands[1] in (ROOT / ".ci" / "run").read_text(encoding="utf-8").splitlines()
 
 
 def test_the_readme_shows_grants_vote_as_it_is_in_the_code() -> None:
@@ -198,7 +198,7 @@ def test_the_lines_for_windows_do_what_the_test_command_does() -> None:
 def test_every_condition_in_the_threads_page_exists() -> None:
     text = page("threads.md").text
     code = "".join(
-        (ROOT / "raft_threads" / "server" / name).read_text()
+        (ROOT / "raft_threads" / "server" / name).read_text(encoding="utf-8")
         for name in ("monitor.py", "disk_thread.py", "waiting_clients.py")
     )
     named = set(re.findall(r"^\| `(?:Monitor|Disk|Worker|WakeUp)\.(\w+)", text, re.MULTILINE))
@@ -269,7 +269,7 @@ def test_no_page_or_module_speaks_of_files_that_users_do_not_have() -> None:
         *(ROOT / "raft_threads").rglob("*.py"),
         *(ROOT / "tests").rglob("*.py"),
     ]:
-        assert "../" + "shared" not in path.read_text(), path
+        assert "../" + "shared" not in path.read_text(encoding="utf-8"), path
 
 
 @pytest.mark.parametrize("typed, printed", [("c\nc\nc\n", "b'1'"), ("cluster.show()\nq\ny\n", "n1 leader, term 1")])

@@ -72,9 +72,9 @@ def test_a_learner_begins_with_16_empty_functions_that_name_their_rules(tmp_path
 
 
 def test_a_file_that_is_there_already_stays_as_it_is(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    (tmp_path / "raft.py").write_text("mine")
+    (tmp_path / "raft.py").write_text("mine", encoding="utf-8")
     assert command.main(["raft", str(tmp_path)]) == 2
-    assert (tmp_path / "raft.py").read_text() == "mine" and "already" in capsys.readouterr().err
+    assert (tmp_path / "raft.py").read_text(encoding="utf-8") == "mine" and "already" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "cp1252"])

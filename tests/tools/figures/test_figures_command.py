@@ -56,7 +56,7 @@ def test_a_reader_who_has_seen_enough_gets_no_traceback() -> None:
 
 def test_a_breakpoint_is_at_the_first_statement_of_its_function() -> None:
     """At the line of the `def`, pdb would stop only when the module is loaded."""
-    lines = (ROOT / "raft_threads" / "election.py").read_text().splitlines()
+    lines = (ROOT / "raft_threads" / "election.py").read_text(encoding="utf-8").splitlines()
     stop = Stop(election.begin_election, "state.id == 'S1'").command()
     line, condition = re.fullmatch(r"b raft_threads/election\.py:(\d+), (.*)", stop).groups()  # type: ignore[union-attr]
     assert (lines[int(line) - 1].strip(), condition) == ("state.current_term += 1", "state.id == 'S1'")
@@ -68,7 +68,7 @@ def test_a_figure_is_played_also_when_pdb_has_read_its_commands_from_a_pipe(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """`python3 -m pdb run_demo.py figure-9 <commands`: no encoding can be set there any more."""
-    keys = io.TextIOWrapper(io.BytesIO(b"c\nc\n"))
+    keys = io.TextIOWrapper(io.BytesIO(b"c\nc\n"), encoding="utf-8")
     keys.readline()
     monkeypatch.setattr(sys, "stdin", keys)
     assert command_line.main_of_demo(["figure-9"]) == 0

@@ -513,7 +513,7 @@ def test_a_saved_page_plays_without_a_server_and_without_storage(
 def test_markup_in_a_run_does_not_empty_a_saved_page(page: Browser, tmp_path: Path) -> None:
     """After this text, a browser takes the end tag of a script for a part of the script."""
     lines, saved = tmp_path / "all.txt", tmp_path / "run.html"
-    lines.write_text(json.dumps({"server": "n1", "term": 1, "log": [[1, "<!--<script>"]]}))
+    lines.write_text(json.dumps({"server": "n1", "term": 1, "log": [[1, "<!--<script>"]]}), encoding="utf-8")
     assert main(["--save", str(saved), "trace", str(lines)]) == 0
     page.open(saved.as_uri())
     page.until("document.querySelectorAll('[data-server]').length == 1")
@@ -524,7 +524,7 @@ def test_a_log_that_begins_with_entry_0_is_drawn_whole(page: Browser, tmp_path: 
     lines, saved = tmp_path / "all.txt", tmp_path / "run.html"
     logs = enumerate([[], [1]])
     states = [{"server": 0, "term": 1, "log": log, "first_index": 0, "commit_index": last - 1} for last, log in logs]
-    lines.write_text("\n".join(map(json.dumps, states)))
+    lines.write_text("\n".join(map(json.dumps, states)), encoding="utf-8")
     assert main(["--save", str(saved), "trace", str(lines)]) == 0
     page.open(saved.as_uri())
     page.until("document.querySelector('[data-index=\"0\"][data-committed=true]')")

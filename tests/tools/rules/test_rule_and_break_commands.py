@@ -61,7 +61,7 @@ def test_the_ids_are_the_papers_bullets() -> None:
 
 def test_the_page_is_made_of_the_data() -> None:
     """If this fails: python3 -m raft_threads.learn.rules.write_rules_page > docs/rules.md"""
-    assert (ROOT / "docs" / "rules.md").read_text() == page()
+    assert (ROOT / "docs" / "rules.md").read_text(encoding="utf-8") == page()
 
 
 @pytest.mark.parametrize("rule", RULES.values(), ids=RULES)
@@ -70,7 +70,7 @@ def test_a_rule_is_shown_with_its_code_and_the_command_that_stops_in_it(rule: Ru
     assert all(text.endswith((".", ".)")) for text in (rule.says, rule.why, rule.does))
     assert rule.unseen.endswith(".") if rule.schedule is None else rule.schedule.play.__doc__ and not rule.unseen
     place = place_of(rule.function)
-    code = (ROOT / place.path).read_text().splitlines()
+    code = (ROOT / place.path).read_text(encoding="utf-8").splitlines()
     assert place.text.splitlines()[0] == code[place.line - 1].strip()
     assert f"   python3 run_demo.py step {rule.id}" in sheet(rule)
     function = resolve(rule.function)
@@ -172,7 +172,7 @@ def test_break_shows_a_run_that_goes_wrong_and_then_that_it_holds(say: Say) -> N
     places = [out.find(part) for part in parts]
     assert -1 not in places and places == sorted(places), out
     assert "LOST: the network lost it" in out and " is lost: the network" not in out  # once is enough
-    assert "<svg " in Path("run.svg").read_text()
+    assert "<svg " in Path("run.svg").read_text(encoding="utf-8")
 
 
 def test_break_says_what_a_replacement_calls() -> None:
@@ -221,9 +221,9 @@ def test_whoever_interrupts_break_finds_no_empty_drawing(tmp_path: Path) -> None
     diagram = tmp_path / "run.svg"
     refuse_unwritable(argparse.ArgumentParser(), "--diagram", diagram)
     assert not diagram.exists()
-    diagram.write_text("<svg/>")
+    diagram.write_text("<svg/>", encoding="utf-8")
     refuse_unwritable(argparse.ArgumentParser(), "--diagram", diagram)
-    assert diagram.read_text() == "<svg/>"
+    assert diagram.read_text(encoding="utf-8") == "<svg/>"
 
 
 @pytest.mark.soak
@@ -236,7 +236,7 @@ def test_break_shows_every_rule(rule: str, say: Say) -> None:
         assert f"A run without it violates no property. {left_out.unseen}" in out and not diagram.exists()
     else:
         assert f"{left_out.loses} is violated: " in out and "with the rule in place: No property is violated. " in out
-        assert "<svg " in diagram.read_text()
+        assert "<svg " in diagram.read_text(encoding="utf-8")
 
 
 def test_the_simulator_is_not_loaded_to_list_or_show_rules() -> None:

@@ -50,7 +50,7 @@ def test_each_rule_decides_its_test_at_the_call_where_step_stops(
         text=True,
     )
     assert output.exists(), done.stdout
-    for name, runs in json.loads(output.read_text()).items():
+    for name, runs in json.loads(output.read_text(encoding="utf-8")).items():
         assert runs["sound"] == "", name
         assert runs["printed"], f"the test of {name} does not reach its stop"
         assert runs["wrong call"], f"the call at which {name} stops does not decide its test"
@@ -76,7 +76,7 @@ def test_assert_only_tells_the_type_checker_what_a_value_is() -> None:
     """So no check of the demo, and none of a run without a rule, is skipped by `python3 -O`."""
     checks = []
     for path in sorted((ROOT / "raft_threads").rglob("*.py")):
-        text = path.read_text()
+        text = path.read_text(encoding="utf-8")
         for node in ast.walk(ast.parse(text if "assert " in text else "")):
             if isinstance(node, ast.Assert):
                 parts = node.test.values if isinstance(node.test, ast.BoolOp) else [node.test]

@@ -45,9 +45,9 @@ def simulate(tmp_path, say, monkeypatch):
     ],
 )
 def test_a_file_that_a_server_writes_through_another_module_is_simulated(line, simulate, tmp_path):
-    (tmp_path / "mine.log").write_text("precious")
+    (tmp_path / "mine.log").write_text("precious", encoding="utf-8")
     code, _, errors = simulate(STARTS, f"{line}; {STARTS}")
-    assert (code, errors, (tmp_path / "mine.log").read_text()) == (0, "", "precious")
+    assert (code, errors, (tmp_path / "mine.log").read_text(encoding="utf-8")) == (0, "", "precious")
 
 
 ADD = "logging.root.addHandler"
@@ -71,12 +71,12 @@ WAYS_TO_LOG = {
 
 @pytest.mark.parametrize("way", WAYS_TO_LOG)
 def test_a_server_may_log_to_a_file_and_the_real_files_and_loggers_stay_as_they_are(way, simulate, tmp_path):
-    (tmp_path / "mine.log").write_text("precious")
-    (tmp_path / "logging.ini").write_text(INI)
+    (tmp_path / "mine.log").write_text("precious", encoding="utf-8")
+    (tmp_path / "logging.ini").write_text(INI, encoding="utf-8")
     handlers = list(logging.root.handlers)
     code, out, errors = simulate(STARTS, f"import logging; {WAYS_TO_LOG[way]}; logging.error('starts'); {STARTS}")
     assert (code, errors, logging.root.handlers) == (0, "", handlers), out
-    assert [(each.name, each.read_text()) for each in tmp_path.glob("mine.*")] == [("mine.log", "precious")]
+    assert [(each.name, each.read_text("utf-8")) for each in tmp_path.glob("mine.*")] == [("mine.log", "precious")]
 
 
 def test_a_slip_in_a_log_line_is_printed_and_the_server_goes_on(simulate):
@@ -100,9 +100,9 @@ def test_each_server_logs_to_the_terminal_once_and_only_for_a_single_seed(simula
     ],
 )
 def test_a_module_that_we_dont_replace_is_stopped_before_any_harm(line, harm, simulate, tmp_path):
-    (tmp_path / "mine.log").write_text("precious")
+    (tmp_path / "mine.log").write_text("precious", encoding="utf-8")
     code, _, errors = simulate(STARTS, f"{line}; {STARTS}")
-    assert (code, errors.count("\n"), (tmp_path / "mine.log").read_text()) == (2, 1, "precious")
+    assert (code, errors.count("\n"), (tmp_path / "mine.log").read_text(encoding="utf-8")) == (2, 1, "precious")
     assert f"my_server.py, line 42: this would {harm}" in errors
 
 
@@ -126,10 +126,12 @@ def test_what_the_stand_ins_lack_is_no_mistake_of_the_server(simulate):
 
 
 def test_a_server_reads_its_settings_and_a_package_beside_it(simulate, tmp_path):
-    (tmp_path / "config.json").write_text('{"n1": 1, "n2": 2, "n3": 3}')
+    (tmp_path / "config.json").write_text('{"n1": 1, "n2": 2, "n3": 3}', encoding="utf-8")
     (tmp_path / "mine").mkdir()
-    (tmp_path / "mine" / "__init__.py").write_text("from .settings import load")
-    (tmp_path / "mine" / "settings.py").write_text("import json\ndef load(): return json.load(open('config.json'))")
+    (tmp_path / "mine" / "__init__.py").write_text("from .settings import load", encoding="utf-8")
+    (tmp_path / "mine" / "settings.py").write_text(
+        "import json\ndef load(): return json.load(open('config.json'))", "utf-8"
+    )
     code, out, errors = simulate("TIMING = ", "import mine; PORTS = mine.load(); TIMING = ")
     assert (code, errors) == (0, ""), out
 

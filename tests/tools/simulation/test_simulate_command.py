@@ -92,7 +92,7 @@ def test_a_run_can_be_written_down_and_drawn(tmp_path: Path, say: Say) -> None:
     assert header.servers[:3] == ("n1", "n2", "n3")
     assert header.metadata == {"seed": 3, "profile": "mixed", "seconds": 0.1}
     assert records
-    assert (tmp_path / "run.svg").read_text().startswith("<")
+    assert (tmp_path / "run.svg").read_text(encoding="utf-8").startswith("<")
     assert "trace: run.jsonl" in out and "diagram: run.svg" in out and "fingerprint" in out
 
 

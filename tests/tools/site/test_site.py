@@ -50,11 +50,12 @@ def test_the_command_refuses_in_one_line(say: Say, monkeypatch: pytest.MonkeyPat
     """Nothing is lost, and nothing begun."""
     monkeypatch.setattr(importlib.util, "find_spec", lambda name: name)
     Path("full").mkdir()
-    Path("full", "mine").write_text("mine")
-    Path("file").write_text("mine")
+    Path("full", "mine").write_text("mine", encoding="utf-8")
+    Path("file").write_text("mine", encoding="utf-8")
     said = say(f"run_demo.py site {arguments}")
     assert said.code == 2 and says in said.err.splitlines()[-1]
-    assert Path("full", "mine").read_text() == Path("file").read_text() == "mine" and not Path("new").exists()
+    assert Path("full", "mine").read_text("utf-8") == Path("file").read_text("utf-8") == "mine"
+    assert not Path("new").exists()
 
 
 def test_without_the_extra_it_says_how_to_get_it(say: Say, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -102,7 +102,7 @@ def test_a_next_index_that_goes_back_beyond_the_start_of_the_log_is_a_mistake(tm
     said = check_virtually(without_states(Variant(no_floor)), tmp_path)
     assert (said.code, rule_named(said.out)) == (1, "F2.Leaders.3.2"), said
     index, number = re.search(r"sends prev_log_index (-\d+), .*?run.log:(\d+)", said.out, re.DOTALL).groups()
-    assert f'"prev_log_index": {index},' in (tmp_path / "run.log").read_text().splitlines()[int(number) - 1]
+    assert f'"prev_log_index": {index},' in (tmp_path / "run.log").read_text("utf-8").splitlines()[int(number) - 1]
 
 
 def test_without_a_time_a_slow_program_gets_every_fault(tmp_path: Path) -> None:
@@ -165,7 +165,7 @@ def test_other_commands_read_the_folder_of_a_run(runs: Runs, say: Say) -> None:
 
 def test_the_two_lines_of_a_second_vote_are_messages_in_the_log(tmp_path: Path) -> None:
     said = check_virtually(MISTAKES["a second vote, and no states"], tmp_path)
-    log = (tmp_path / "run.log").read_text().splitlines()
+    log = (tmp_path / "run.log").read_text(encoding="utf-8").splitlines()
     first, second = (log[int(number) - 1] for number in re.findall(r"run.log:(\d+)", said.out)[:2])
     assert "request_vote" in first and '"vote_granted": true' in second and first.split()[1] == second.split()[1]
 
@@ -199,7 +199,7 @@ def test_the_lab_counts_votes_and_the_leaders_own_entries_and_names_the_sender(r
 
 
 def test_wrong_answers_without_a_read_do_not_point_to_the_rule_for_reads(tmp_path: Path) -> None:
-    with (tmp_path / "run.log").open("w") as log:
+    with (tmp_path / "run.log").open("w", encoding="utf-8") as log:
         servers = cluster.Cluster([], tmp_path, Record(["n1"], log))
     client, request = servers.clients.ask("cas", 1, 0.0)
     servers.clients.answer(client, {"type": "cas_ok", "in_reply_to": request["msg_id"]}, 0.1)  # of an absent key
@@ -260,7 +260,7 @@ def test_a_message_that_maelstrom_would_reject_is_named_with_its_line(
     first, second = said.err.splitlines()[:2]
     number, line = re.search(r"run.log:(\d+)  (.*)", second).groups()
     assert said.code == 2 and complaint in first
-    assert (tmp_path / "run.log").read_text().splitlines()[int(number) - 1].endswith(line)
+    assert (tmp_path / "run.log").read_text(encoding="utf-8").splitlines()[int(number) - 1].endswith(line)
 
 
 def test_the_answer_to_another_kind_of_request_is_wrong(tmp_path: Path) -> None:
@@ -270,7 +270,7 @@ def test_the_answer_to_another_kind_of_request_is_wrong(tmp_path: Path) -> None:
 
 def test_each_client_counts_from_1_and_each_key_starts_with_0(tmp_path: Path) -> None:
     check_virtually(SOUND["no states"], tmp_path, "--time=1")
-    lines = (line.split(": ", 1) for line in (tmp_path / "run.log").read_text().splitlines() if " <- c" in line)
+    lines = (line.split(": ", 1) for line in (tmp_path / "run.log").read_text("utf-8").splitlines() if " <- c" in line)
     requests = [json.loads(text) for _, text in lines if '"init"' not in text]
     for client in {request["src"] for request in requests}:
         ids = [request["body"]["msg_id"] for request in requests if request["src"] == client]
@@ -297,7 +297,7 @@ def test_messages_that_have_waited_too_long_for_us_are_lost(say: Say, monkeypatc
         f"{BEGINS}send('c0', 'init_ok', in_reply_to=1); send('n1', 'x'); send('n2', 'x'); print('end', flush=True)"
     )
     say("check-raft", sys.executable, "-S", "-c", f"{program}; sys.stdin.read()")
-    assert " lost: x from " in Path("raft-run", "run.log").read_text()
+    assert " lost: x from " in Path("raft-run", "run.log").read_text(encoding="utf-8")
 
 
 def test_a_program_that_never_answers_init_is_told_to_flush(say: Say, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -328,7 +328,7 @@ def test_a_program_that_serves_no_client_is_not_called_sound(say: Say, monkeypat
     ],
 )
 def test_wrong_arguments_are_refused(say: Say, arguments: str, complaint: str) -> None:
-    Path("file").write_text("no program")
+    Path("file").write_text("no program", encoding="utf-8")
     said = say(f"check-raft {arguments}")
     assert (said.code, said.out) == (2, "") and complaint in said.err.splitlines()[-1]
 

@@ -22,7 +22,7 @@ APPENDS = {"type": "append_entries", "term": 2, "prev_log_index": -1, "entries":
 
 @pytest.fixture(name="record")
 def record_of_three_servers(tmp_path: Path) -> Iterator[Record]:
-    with (tmp_path / "run.log").open("w") as log:
+    with (tmp_path / "run.log").open("w", encoding="utf-8") as log:
         yield Record(["n1", "n2", "n3"], log)
 
 

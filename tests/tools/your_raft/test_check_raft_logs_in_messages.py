@@ -53,7 +53,7 @@ class Talk:
 @pytest.fixture(name="talk")
 def n2_leads_term_2(tmp_path: Path) -> Iterator[Talk]:
     """All servers have entry 1 of term 1. n2 has sent entry 2 of term 2, but it was lost."""
-    with (tmp_path / "run.log").open("w") as log:
+    with (tmp_path / "run.log").open("w", encoding="utf-8") as log:
         talk = Talk(Record(["n1", "n2", "n3"], log))
         talk.elect("n1", "n2", 1, (0, 0))
         for follower in ("n2", "n3"):

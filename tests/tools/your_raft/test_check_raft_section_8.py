@@ -20,7 +20,7 @@ from raft_threads.learn.your_raft.check_raft.traffic import ARRIVED, SENT, Messa
 
 
 def line_of_log(folder: Path, number: str) -> str:
-    return (folder / "run.log").read_text().splitlines()[int(number) - 1]
+    return (folder / "run.log").read_text(encoding="utf-8").splitlines()[int(number) - 1]
 
 
 def test_a_stale_read_is_found_although_the_old_leader_soon_steps_down(tmp_path: Path) -> None:
@@ -51,7 +51,7 @@ def test_a_value_that_comes_back_is_a_retry_only_if_a_leader_has_appended_the_co
     term_of_copy: int, rule: str, tmp_path: Path
 ) -> None:
     """n1 appends the writes of 0, 1 and 2 in term 1. In term 2, n2 has the write of 1 once more."""
-    with (tmp_path / "run.log").open("w") as log:
+    with (tmp_path / "run.log").open("w", encoding="utf-8") as log:
         cluster = Cluster([], tmp_path, Record(["n1", "n2", "n3"], log, clock=lambda: 0.0))
     entries = []
     for f in ("write", "write", "write", "read"):

@@ -159,11 +159,13 @@ def test_the_answer_says_where_to_print_too(tmp_path: Path, capsys: pytest.Captu
     votes = [{"server": server, "role": "follower", "log": []} for server in (2, 3)]
     stored = [{**vote, "log": [1]} for vote in votes]
     file = tmp_path / "all.jsonl"
-    file.write_text(printed({"role": "candidate", "log": []}, *votes, {}, *stored, {**stored[0], "commit_index": 1}))
+    file.write_text(
+        printed({"role": "candidate", "log": []}, *votes, {}, *stored, {**stored[0], "commit_index": 1}), "utf-8"
+    )
     code, said = check(capsys, file)
     assert code == 0, said
     assert f"No line shows that a leader committed entry 1 before S2 did ({file}:7). Print where a leader" in said
-    file.write_text(printed({"role": "candidate", "log": []}, *votes))  # nor did it when it began to lead
+    file.write_text(printed({"role": "candidate", "log": []}, *votes), "utf-8")  # nor did it when it began to lead
     assert "  S1            S1 S2 S3                    no line\n" in check(capsys, file)[1]
 
 
@@ -197,9 +199,9 @@ def test_a_trace_of_our_own_servers_is_judged(tmp_path: Path, capsys: pytest.Cap
     assert command_line.main(["simulate", "--seed", "1", "--seconds", "0.1", "--trace", str(trace)]) == 0
     code, said = check(capsys, trace)
     assert (code, said.startswith("Nothing is wrong in this run: ")) == (0, True)
-    lines = trace.read_text().splitlines(keepends=True)
+    lines = trace.read_text(encoding="utf-8").splitlines(keepends=True)
     granted = next(number for number, line in enumerate(lines) if '"VoteGranted"' in line)
-    trace.write_text("".join(lines[:granted]) + lines[granted].replace('"term":', '"term":9'))
+    trace.write_text("".join(lines[:granted]) + lines[granted].replace('"term":', '"term":9'), encoding="utf-8")
     assert check(capsys, trace)[0] == 1
 
 
@@ -210,7 +212,7 @@ def test_the_answer_says_what_the_run_has_not_tried_and_which_fields_are_missing
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     file = tmp_path / "short.jsonl"
-    file.write_text('starting\n{"server":1,"term":1}\n{"server":2,"term":1}\n')
+    file.write_text('starting\n{"server":1,"term":1}\n{"server":2,"term":1}\n', encoding="utf-8")
     code, said = check(capsys, file)
     assert code == 0
     for part in ("   a restart\n", "   a second leader (", "   votes: print voted_for\n", "1 line without a state"):
@@ -223,7 +225,7 @@ def test_each_run_in_a_file_is_judged_by_itself(tmp_path: Path, capsys: pytest.C
     wrong = printed({"term": 2}, {"term": 1}, {"term": 1})
     file = tmp_path / "runs.txt"
     begins = ["=== RUN   TestFirst", "Test (3A): initial election ...", '{"run":"mine"}']
-    file.write_text(f"{begins[0]}\n{printed({'term': 7})}{begins[1]}\n{late}{begins[2]}\n{wrong}")
+    file.write_text(f"{begins[0]}\n{printed({'term': 7})}{begins[1]}\n{late}{begins[2]}\n{wrong}", encoding="utf-8")
     code, said = check(capsys, file)
     assert code == 1 and said.startswith("1 of 3 runs is wrong.\n   mine: S1 was in term 2, but ")
 
@@ -234,7 +236,7 @@ def test_several_sound_runs_are_summed_up(tmp_path: Path, capsys: pytest.Capture
     commits = printed({"log": []}, {}, {"commit_index": 1})
     changes = printed({}, {"role": "follower", "term": 2}, {"role": "candidate", "term": 3}, {"term": 3})
     file = tmp_path / "runs.txt"
-    file.write_text("".join(f"=== RUN   TestIt\n{run}" for run in (elects, commits, changes)))
+    file.write_text("".join(f"=== RUN   TestIt\n{run}" for run in (elects, commits, changes)), encoding="utf-8")
     code, said = check(capsys, file)
     assert code == 0 and said.startswith("Nothing is wrong in these 3 runs: 10 states of up to 1 server.\n"), said
     assert "They had 4 leaders, 1 committed entry, 0 repaired logs\n" in said
@@ -249,14 +251,14 @@ def test_a_deletion_without_a_conflict_is_explained(tmp_path: Path, capsys: pyte
     """The rule that forbids it comes first. The program's own lines say more, if there are any."""
     file, follower = tmp_path / "all.txt", {"role": "follower", "voted_for": -1}
     before, after = printed({**follower, "log": [1, 1]}), printed({**follower, "log": [1]}, {**follower, "log": [1]})
-    file.write_text(f"{before}AppendEntries: 0 entries\n{after}")
+    file.write_text(f"{before}AppendEntries: 0 entries\n{after}", encoding="utf-8")
     code, said = check(capsys, file)
     first = said.partition("Read again:\n   ")[2].splitlines()[0]
     assert code == 1 and first.startswith("F2.AppendEntries.3 (")
     assert first.endswith("Without a conflict, delete nothing, even if the log is longer than what the leader sent.")
     assert "   python3 run_demo.py rule F2.AppendEntries.3\n" in said
     assert f"Your own lines between these two show what S1 did: {file}:1-3\n" in said
-    file.write_text(before + after)
+    file.write_text(before + after, encoding="utf-8")
     assert "Your own lines" not in check(capsys, file)[1]
 
 
@@ -268,7 +270,7 @@ def test_drawings_count_entries_as_the_program_does(
     follower = {"role": "follower", "voted_for": -1, "first_index": first, "commit_index": first - 1}
     states = [{**follower, "log": log} for log in ([], [1, 1], [1])]
     file, trace = tmp_path / "all.txt", tmp_path / "run.trace"
-    file.write_text(printed(*states, {**states[-1], "commit_index": first}))
+    file.write_text(printed(*states, {**states[-1], "commit_index": first}), encoding="utf-8")
     assert f"S1 deletes entry {first + 1}, but" in check(capsys, file, "-o", trace)[1]
     command_line.main(["diagram", str(trace), "--text"])
     said = capsys.readouterr().out
@@ -285,7 +287,7 @@ def test_drawings_count_entries_as_the_program_does(
 def test_standard_input_is_read(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     """As from `go test | raft-threads check-trace -`."""
     text = (PRINTED / "vote-forgotten" / "all.jsonl").read_bytes()
-    monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BufferedReader(io.BytesIO(text))))
+    monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BufferedReader(io.BytesIO(text)), encoding="utf-8"))
     code, said = check(capsys, "-")
     assert code == 1 and "   standard input:18  " in said
 
@@ -308,7 +310,7 @@ SPELLINGS = {
 @pytest.mark.parametrize("spelling", SPELLINGS)
 @pytest.mark.parametrize("folder", ["sound", "vote-forgotten"])
 def test_the_verdict_does_not_depend_on_how_the_lines_are_written(folder: str, spelling: str, tmp_path: Path) -> None:
-    text = (PRINTED / folder / "all.jsonl").read_text()
+    text = (PRINTED / folder / "all.jsonl").read_text(encoding="utf-8")
     expected = [finding.sentence for finding in judged(tmp_path, text).findings]
     odd = SPELLINGS[spelling](text)
     assert odd != text
@@ -318,7 +320,7 @@ def test_the_verdict_does_not_depend_on_how_the_lines_are_written(folder: str, s
 def test_utf_16_is_read(tmp_path: Path) -> None:
     """PowerShell writes it with `>`."""
     file = tmp_path / "all.txt"
-    file.write_text((PRINTED / "sound" / "all.jsonl").read_text(), encoding="utf-16")
+    file.write_text((PRINTED / "sound" / "all.jsonl").read_text(encoding="utf-8"), encoding="utf-16")
     (verdict,) = verdicts(Reader([str(file)]))
     assert verdict.count == 50
 
@@ -345,7 +347,7 @@ def test_what_cannot_be_judged_is_refused_in_one_line(
 ) -> None:
     files = [tmp_path / f"s{number}.jsonl" for number in range(len(texts))]
     for file, text in zip(files, texts):
-        file.write_text(text)
+        file.write_text(text, encoding="utf-8")
     code, said = check(capsys, *files)
     assert (code, said.count("\n")) == (2, 1), said
     assert says in said
@@ -354,7 +356,7 @@ def test_what_cannot_be_judged_is_refused_in_one_line(
 def test_roles_may_be_numbers(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     """Some programs have a fourth one."""
     file = tmp_path / "all.jsonl"
-    file.write_text(printed({"role": 1}, {"role": 2}, {"role": 3}))
+    file.write_text(printed({"role": 1}, {"role": 2}, {"role": 3}), encoding="utf-8")
     assert check(capsys, file, "--roles", "follower,candidate,leader,dead")[0] == 0
     code, said = check(capsys, file, "--roles", "follower,candidate,leader")
     assert code == 2 and said.endswith(":3: role is 3, but --roles follower,candidate,leader ends with 2\n")
@@ -365,10 +367,10 @@ def test_a_commit_index_that_falls_is_mentioned_and_is_wrong_for_a_leader(
 ) -> None:
     """A line doesn't tell whether the server has restarted. A leader has not."""
     file = tmp_path / "all.jsonl"
-    file.write_text(printed({"commit_index": 1}, {"commit_index": 0, "role": "follower"}))
+    file.write_text(printed({"commit_index": 1}, {"commit_index": 0, "role": "follower"}), encoding="utf-8")
     code, said = check(capsys, file)
     assert code == 0 and "falls from 1 to 0. That is wrong, unless S1 restarted there." in said
-    file.write_text(printed({"commit_index": 1}, {"commit_index": 0}))
+    file.write_text(printed({"commit_index": 1}, {"commit_index": 0}), encoding="utf-8")
     assert check(capsys, file)[0] == 1
 
 

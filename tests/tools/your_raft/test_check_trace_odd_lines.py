@@ -40,7 +40,7 @@ def line(server: Any, role: str = "follower", **fields: Any) -> str:
 
 
 def sample(name: str) -> list[str]:
-    return (PRINTED / name / "all.jsonl").read_text().splitlines()
+    return (PRINTED / name / "all.jsonl").read_text(encoding="utf-8").splitlines()
 
 
 # Logs that begin later (§7)
@@ -149,7 +149,7 @@ def test_a_role_that_is_a_number_in_quotes_needs_a_name_too(check: Check) -> Non
 @pytest.mark.skipif(not os.path.isdir("/dev/fd"), reason="this system has no names for pipes")
 def test_a_pipe_with_a_name_is_read_from_its_beginning(say: Say) -> None:
     reading, writing = os.pipe()
-    with open(reading), open(writing, "w") as pipe:
+    with open(reading, encoding="utf-8"), open(writing, "w", encoding="utf-8") as pipe:
         pipe.write(f"{line(1, 'leader')}\n{line(2, 'leader')}\n")
         pipe.close()
         assert say("check-trace", f"/dev/fd/{reading}").code == 1
@@ -158,7 +158,7 @@ def test_a_pipe_with_a_name_is_read_from_its_beginning(say: Say) -> None:
 def test_files_after_a_recorded_trace_are_not_ignored(say: Say, tmp_path: Path) -> None:
     sound, wrong = tmp_path / "sound.trace", tmp_path / "wrong.trace"
     say("simulate", "--seed", 1, "--seconds", 0.1, "--servers", 3, "--trace", sound)
-    wrong.write_text(sound.read_text().replace('"term":1', '"term":9', 1))
+    wrong.write_text(sound.read_text(encoding="utf-8").replace('"term":1', '"term":9', 1), encoding="utf-8")
     assert say("check-trace", sound, wrong).code == 1
     assert "without the other files" in say("check-trace", sound, PRINTED / "sound" / "all.jsonl").err
 
@@ -166,7 +166,7 @@ def test_files_after_a_recorded_trace_are_not_ignored(say: Say, tmp_path: Path) 
 def test_a_recorded_trace_may_have_been_through_an_editor(say: Say, tmp_path: Path) -> None:
     trace = tmp_path / "run.trace"
     say("simulate", "--seed", 1, "--seconds", 0.1, "--servers", 3, "--trace", trace)
-    text, expected = trace.read_text(), say("check-trace", trace)
+    text, expected = trace.read_text(encoding="utf-8"), say("check-trace", trace)
     trace.write_text(f"{text}\n \n", encoding="utf-8-sig")
     assert say("check-trace", trace) == expected
     trace.write_text(text, encoding="utf-16")

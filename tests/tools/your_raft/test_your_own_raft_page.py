@@ -155,7 +155,7 @@ def test_the_function_for_each_language_prints_what_is_read(language: str, tmp_p
     for command in commands:
         done = subprocess.run(command.split(), cwd=tmp_path, capture_output=True, text=True)
         assert done.returncode == 0, done.stderr
-    (tmp_path / "all.jsonl").write_text(done.stderr)
+    (tmp_path / "all.jsonl").write_text(done.stderr, encoding="utf-8")
     (verdict,) = verdicts(Reader([str(tmp_path / "all.jsonl")]), keep=True)
     first, last = verdict.kept
     assert str(first) == "S1: follower in term 3, voted for no server, log up to entry 1 of term 1, commit_index 0"

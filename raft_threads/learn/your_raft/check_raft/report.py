@@ -59,7 +59,7 @@ class Result:
 
     def save(self, folder: Path, ended: float) -> Path:
         """Write the history and the trace, and return the path of the trace."""
-        (folder / "history.jsonl").write_text("".join(f"{line}\n" for line in self._history.to_lines()))
+        (folder / "history.jsonl").write_text("".join(f"{line}\n" for line in self._history.to_lines()), "utf-8")
         shown = self._logs if self._logs is not None and self._broken is self._logs else self._verdicts[0]
         states, end = shown.kept, min(ended, self.wrong_since)
         write_trace(folder / "run.trace", self._cluster.record, states, end, self.mistake)

@@ -30,7 +30,7 @@ class Server:
     def __init__(self, name):
         self.mutex, self.name, self.state = Semaphore(1), name, State(id=name, servers=PORTS)
         try:
-            with open(f"{name}.json") as file:
+            with open(f"{name}.json", encoding="utf-8") as file:
                 self.state.current_term, self.state.voted_for, entries = loads(file.read())
             replication.append_new_entries(self.state.log, entries)
             replication.record_saved(self.state, self.state.unsaved())
