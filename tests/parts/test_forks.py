@@ -11,6 +11,7 @@ import pytest
 from own_programs import Counter, new_server, serving
 from processes import run_code
 from raw_sockets import PATIENCE, free_addresses
+from systems import needs_fork
 
 from raft_threads import Client
 from raft_threads.server.network import dialling
@@ -19,7 +20,7 @@ from raft_threads.server.storage.interface import StorageError
 from raft_threads.state_machine import KeyValueStore
 
 pytestmark = [
-    pytest.mark.skipif(not hasattr(os, "fork"), reason="this system does not fork"),
+    needs_fork,
     pytest.mark.filterwarnings("ignore:.*is multi-threaded:DeprecationWarning"),
 ]
 

@@ -21,6 +21,7 @@ from raw_sockets import (
     free_addresses,
     line,
 )
+from systems import IS_WINE, windows_lacks
 
 from raft_threads.server.network import rpc_server
 from raft_threads.server.network.addresses import Address
@@ -277,11 +278,12 @@ def test_the_kernel_finds_out_about_peers_that_vanish_and_holds_no_answer_back()
     with Listening() as listening, listening.greet("n2"):
         (connection,) = listening.server.connections.open
         assert connection.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE) != 0
-        if hasattr(socket, "TCP_KEEPIDLE"):
+        if hasattr(socket, "TCP_KEEPIDLE") and not IS_WINE:  # Wine knows the name, but not the option
             assert connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE) <= 60
         assert connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY) != 0
 
 
+@windows_lacks("what it takes to imitate macOS")
 def test_on_macos_the_kernel_finds_out_about_vanished_peers_too(monkeypatch: pytest.MonkeyPatch) -> None:
     """Its option has another name, unknown to Python before 3.10. Without it, the first probe takes 2 hours."""
     monkeypatch.setattr(sys, "platform", "darwin")

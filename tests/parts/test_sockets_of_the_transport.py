@@ -13,6 +13,7 @@ from typing import Callable
 import pytest
 from doubles import Background, agree
 from raw_sockets import PATIENCE, Listening, RawServer, free_addresses, line, refuse_all
+from systems import CLOCK_TICK
 
 from raft_threads.log import LogEntry
 from raft_threads.messages import AppendEntries, AppendEntriesReply, Reply, Request, RequestVote, RequestVoteReply
@@ -110,7 +111,7 @@ def test_a_peer_that_welcomes_us_and_then_never_answers_costs_about_the_timeout(
             began = time.monotonic()
             with pytest.raises(PeerDidNotAnswer):
                 transport.call("n2", vote(1), 0.1)
-            assert 0.09 < time.monotonic() - began < 5
+            assert 0.09 - CLOCK_TICK < time.monotonic() - began < 5
         assert peer.accepted == 2, "the answer might still come: that connection is of no use any more"
 
 

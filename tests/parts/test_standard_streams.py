@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 from processes import ROOT, command_line, environment
+from systems import needs_a_posix_shell
 
 from raft_threads.server.system.streams import complaint_about
 
@@ -19,13 +20,11 @@ HELP = "run_demo.py figure-8 --help"
 SIMULATE = "-m raft_threads simulate --seed 1 --seconds 0.1"
 
 
-HAS_BASH = pytest.mark.skipif(sys.platform == "win32", reason="a shell of Linux or macOS closes the streams")
-
-
 def run(command: str, streams: str = "", stdout: int = subprocess.DEVNULL) -> tuple[int, list[str]]:
-    """Have a shell run one of our commands; return its exit code, and what it complains of."""
+    """Run one of our commands; return its exit code, and what it complains of. A shell redirects the `streams`."""
+    shell = ["bash", "-c", f'exec "$@" {streams}', "bash"] if streams else []
     done = subprocess.run(
-        ["bash", "-c", f"exec '{sys.executable}' {command} {streams}"],
+        [*shell, sys.executable, *command.split()],
         stdout=stdout,
         stderr=subprocess.PIPE,
         cwd=ROOT,
@@ -36,6 +35,7 @@ def run(command: str, streams: str = "", stdout: int = subprocess.DEVNULL) -> tu
     return done.returncode, done.stderr.splitlines()
 
 
+@needs_a_posix_shell
 @pytest.mark.skipif(not Path("/dev/full").exists(), reason="this system has no /dev/full")
 @pytest.mark.parametrize("command", [RULE])
 def test_a_full_disk_is_one_clear_line(command: str) -> None:
@@ -53,7 +53,6 @@ def test_an_error_that_is_about_no_output_is_not_said_to_be() -> None:
     assert complaint_about(OSError(errno.ENOSPC, "No space left")) == "cannot write: No space left"
 
 
-@HAS_BASH
 @pytest.mark.parametrize("command, code", [(HELP, 0), (SIMULATE, 130)])
 def test_a_reader_that_has_gone_is_no_complaint(command: str, code: int) -> None:
     """The demo is over then as if it was seen to its end; a measurement was interrupted."""
@@ -65,7 +64,7 @@ def test_a_reader_that_has_gone_is_no_complaint(command: str, code: int) -> None
         os.close(write)
 
 
-@HAS_BASH
+@needs_a_posix_shell
 @pytest.mark.parametrize("command", [QUIZ])
 def test_a_program_without_any_stream_does_its_work(command: str) -> None:
     """As a service manager may start it; at the end of its input a quiz is over."""

@@ -5,7 +5,6 @@ import dataclasses
 import math
 import os
 import socket
-import sys
 import threading
 import weakref
 from contextlib import suppress
@@ -16,6 +15,7 @@ from doubles import Gate
 from own_programs import ALONE, Counter, counter_with, failure_of, new_server, serving
 from processes import run_code
 from raw_sockets import PATIENCE, free_addresses
+from systems import needs_fork, needs_signals
 
 import raft_threads
 from raft_threads import Client, OutcomeUnknown, RaftServer
@@ -223,7 +223,7 @@ with serving(sys.argv[1]) as (server, client):
 """
 
 
-@pytest.mark.skipif(sys.platform == "win32", reason="Windows can't send a signal to a thread")
+@needs_signals
 def test_after_ctrl_c_during_stop_the_directory_stays_locked_until_the_snapshot_is_written(tmp_path):
     done = run_code(CTRL_C_DURING_A_SNAPSHOT, str(tmp_path))
     assert done.stdout.splitlines() == [f"data directory {tmp_path} is in use by another server; stop it first", "b'1'"]
@@ -289,7 +289,7 @@ def test_a_server_stops_and_says_why_if_python_starts_no_more_threads(tmp_path, 
     assert len(caplog.records) == 1 and not caplog.records[0].exc_info
 
 
-@pytest.mark.skipif(not hasattr(os, "fork"), reason="this system can't fork")
+@needs_fork
 def test_after_a_fork_in_c_the_childs_stop_leaves_the_parents_port_alone(tmp_path):
     program = """
 import ctypes, os, signal, sys

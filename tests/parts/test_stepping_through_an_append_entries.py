@@ -9,6 +9,7 @@ from typing import Any
 
 from doubles import NEVER
 from raw_sockets import HELLO, RawClient, free_addresses, line
+from systems import IS_WINDOWS
 
 import raft_threads
 from raft_threads.entry_format import format_entry
@@ -21,7 +22,9 @@ RULES_AND_CODEC = {"state", "log", "configuration", "election", "replication", "
     "entry_format",
     "wire",
 }
-MOST_STEPS, MOST_CHANGES_OF_FILE = 45, 33
+MOST_STEPS = 45
+# On Windows, a function in `platforms.py` stands in for the system call that writes to the log.
+MOST_CHANGES_OF_FILE = 34 if IS_WINDOWS else 33
 
 
 class Steps:

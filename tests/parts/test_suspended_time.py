@@ -14,6 +14,7 @@ from types import SimpleNamespace
 import pytest
 from doubles import NEVER
 from processes import ROOT, environment
+from systems import needs_signals
 
 from raft_threads.cli import client_commands
 from raft_threads.learn.bench.suspension import without_suspension
@@ -28,7 +29,6 @@ from raft_threads.server.system.runtime import Runtime
 from raft_threads.server.waiting_clients import WakeUp
 
 HOUR = 3600.0
-can_suspend = pytest.mark.skipif(sys.platform == "win32", reason="Windows has no Ctrl-Z")
 
 
 @pytest.fixture
@@ -118,7 +118,7 @@ def test_the_servers_of_the_demo_do_not_notice_a_suspension(suspend):
     assert perform(SimpleNamespace(play=play, read="§5"), Show(Stage("fast", out), 1, 1, ExitStack(), 0)) == 0, out
 
 
-@can_suspend
+@needs_signals
 def test_a_measurement_starts_again_after_a_suspension(capsys):
     def measure():
         outcome = next(outcomes)
@@ -132,7 +132,7 @@ def test_a_measurement_starts_again_after_a_suspension(capsys):
     assert without_suspension(measure) == "right" and capsys.readouterr().err.count("starts again") == 2
 
 
-@can_suspend
+@needs_signals
 @pytest.mark.soak
 @pytest.mark.timeout(180)
 def test_the_story_continues_after_a_real_suspension_that_is_longer_than_its_patience():

@@ -8,6 +8,7 @@ import os
 import signal
 import subprocess
 import sys
+import time
 from array import array
 from collections.abc import Iterator
 from pathlib import Path
@@ -15,6 +16,7 @@ from types import SimpleNamespace
 
 import pytest
 from processes import environment, run
+from systems import needs_fork, windows_lacks
 
 from raft_threads.__main__ import main
 from raft_threads.learn.bench import command, pysyncobj_peer, rounds
@@ -64,8 +66,9 @@ def our_round(rate: float, p50: float = 0.001) -> Round:
 def test_each_synchronous_client_has_a_session_and_one_command_under_way(
     server: KeyValueServer, addresses: dict[str, Address], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """§8: the load is what clients do. Its clock moves with each look, so a busy machine completes commands, too."""
+    """§8: the load is what clients do. Its clocks move with each look, so a busy machine completes commands, too."""
     monkeypatch.setattr("time.perf_counter", itertools.count(1.0, 0.0005).__next__)
+    monkeypatch.setattr("time.process_time", itertools.count(1.0, 0.0005).__next__)
     assert run_load(lambda: OurClient(addresses["n1"], CLUSTER, "", reads=True), 2, 0.05, {}).operations > 0
     before = server.node.log_entries()
     assert {entry.kind for entry in before} == {"noop", "register"}, "reads write nothing"
@@ -122,6 +125,7 @@ def test_an_answer_of_etcd_is_whole_when_its_body_is_as_long_as_its_header_says(
         client.is_whole(b"HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\n\r\n")
 
 
+@needs_fork
 def test_no_process_of_the_floor_survives_when_its_parent_is_killed() -> None:
     """They read the end of their connections. A pipe that all of them hold is closed once they have ended."""
     code = """
@@ -138,21 +142,27 @@ with answering() as follower, answering(None, follower):
 
 
 def test_a_round_tells_the_middle_the_slowest_in_a_hundred_and_the_slowest() -> None:
-    measured = measure(lambda: array("d", [0.2, *[0.001] * 98, 0.1]), {"load": os.getpid()})
+    def load() -> array[float]:
+        began = time.process_time()
+        while time.process_time() == began:  # on Windows, that clock advances only 64 times a second
+            pass
+        return array("d", [0.2, *[0.001] * 98, 0.1])
+
+    measured = measure(load, {"load": os.getpid()})
     assert (measured.p50, measured.p99, measured.longest) == (0.001, 0.2, 0.2)
     assert measured.rate == 100 / measured.seconds and measured.cpu["load"] > 0
     with pytest.raises(BenchFailed):
         measure(lambda: array("d"), {})
 
 
+@windows_lacks("/proc")
 def test_what_the_host_takes_away_counts_as_used_by_others(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A core that a virtual machine did not get was busy for another one. Idle time does not count."""
     monkeypatch.setattr(rounds, "PROC", tmp_path)
     busy = []
     for ours, idle, stolen in ((100, 1000, 10), (250, 1120, 40)):
-        (tmp_path / "stat").write_text(
-            f"cpu  {ours} 0 0 {idle} 0 0 0 {stolen} 0 0\ncpu0 1 0 0 0 0 0 0 0 0 0\n", "utf-8"
-        )
+        stat = f"cpu  {ours} 0 0 {idle} 0 0 0 {stolen} 0 0\ncpu0 1 0 0 0 0 0 0 0 0 0\n"
+        (tmp_path / "stat").write_text(stat, encoding="utf-8")
         busy.append(rounds.busy_seconds() * os.sysconf("SC_CLK_TCK"))
     assert busy == pytest.approx([110, 290])
 

@@ -11,6 +11,9 @@ from pathlib import Path
 import pytest
 from processes import ROOT, command_line, environment, heed_ctrl_c, wait_until
 from raw_sockets import PATIENCE
+from systems import needs_signals
+
+pytestmark = needs_signals
 
 
 def processes() -> list[tuple[str, ...]]:

@@ -12,6 +12,7 @@ from typing import Any, Callable
 
 import pytest
 from drawing import FIVE, candidate, entries_of, leader, server
+from systems import with_slashes
 from telling import Telling, broken
 
 from raft_threads.learn.checks.figure_3 import FigureThree
@@ -305,7 +306,7 @@ def calls_for_one_more_entry(length: int) -> int:
 
     def count(frame: Any, event: str, _: Any) -> None:
         nonlocal calls
-        calls += "/checks/" in frame.f_code.co_filename
+        calls += "/checks/" in with_slashes(frame.f_code.co_filename)
 
     sys.setprofile(count)
     try:

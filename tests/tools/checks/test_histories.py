@@ -11,6 +11,7 @@ from typing import Any, Callable
 import pytest
 from commands_in_process import Said, Say
 from processes import ROOT, run
+from systems import IS_A_DIRECTORY
 
 from raft_threads.learn.checks import command
 from raft_threads.learn.checks.histories import NAMES, TYPES, BadHistory, History, Operation
@@ -189,7 +190,7 @@ def test_a_file_that_is_not_a_history_is_exit_code_2_and_one_line(say: Say, monk
     monkeypatch.setattr("sys.stdin", typed("no history"))
     for name, complaint in (
         ("h", "not UTF-8"),
-        (".", "directory"),
+        (".", IS_A_DIRECTORY),
         ("none", "No such file"),
         ("-", "line 1: not JSON"),
     ):

@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 import pytest
 from pages import ROOT
+from systems import needs_a_posix_shell
 
 from raft_threads.cli import hints
 
@@ -54,7 +55,6 @@ SUGGESTED = re.compile(
     r"\s+(?!\[)(.+?)(?= {3}| names |\. |\.?$)",
     re.MULTILINE,
 )
-in_a_posix_shell = pytest.mark.skipif(sys.platform == "win32", reason="test_other_systems.py has Windows' commands")
 
 
 class Place(NamedTuple):
@@ -113,7 +113,7 @@ def missing_pages(text: str, folder: Path) -> list[str]:
     return [name for name in re.findall(r"[^\s(]*/[\w.-]+\.md", text) if not (folder / name).exists()]
 
 
-@in_a_posix_shell
+@needs_a_posix_shell
 def test_once_installed_a_suggested_command_starts_this_python(installed: Place, said: dict[str, str]) -> None:
     found = {arguments: start for text in said.values() for start, arguments in suggestions_in(text)}
     assert {"break F2.Leaders.4", "exercise check my", "exercise raft my", "rule F2.Leaders.4"} <= set(found)
@@ -139,7 +139,7 @@ def test_once_installed_what_needs_a_checkout_says_so(said: dict[str, str], comm
     assert "needs a checkout" in " ".join(said[command].split())
 
 
-@in_a_posix_shell
+@needs_a_posix_shell
 def test_a_hint_in_a_checkout_works_from_any_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(ROOT)
     assert hints.hint("lab", "trace", Path("my run")) == "python3 run_demo.py lab trace 'my run'"
@@ -150,7 +150,7 @@ def test_a_hint_in_a_checkout_works_from_any_directory(tmp_path: Path, monkeypat
     assert Path(hints.page("lab.md")).is_file()
 
 
-@in_a_posix_shell
+@needs_a_posix_shell
 def test_raft_threads_is_suggested_only_if_the_shell_finds_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (tmp_path / "raft-threads").touch(0o755)
     monkeypatch.setattr(hints, "is_project", lambda: False)
@@ -180,7 +180,7 @@ def test_no_text_spells_out_how_we_are_started() -> None:
     assert found == []
 
 
-@in_a_posix_shell
+@needs_a_posix_shell
 @pytest.mark.soak
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("how", ["checkout", "wheel on the PATH", "wheel"])

@@ -6,8 +6,9 @@ from pathlib import Path
 
 import pytest
 from commands_in_process import Say
+from systems import IS_A_DIRECTORY, with_slashes
 
-WRONG = """
+WRONG = f"""
 run_demo.py no-such: there is no command 'no-such'; --list shows them
 run_demo.py figure-3: there is no command 'figure-3'; did you mean figure-
 run_demo.py --seed 2 figure-8: there is no scenario 'figure-8'; other commands come before all options
@@ -20,7 +21,7 @@ run_demo.py --servers x: invalid int value: 'x'
 run_demo.py --first-port 80: a port from 1024
 run_demo.py processes --trace run.trace: processes cannot be traced: its servers are other processes
 run_demo.py --trace no/such/file: cannot write no/such/file: No such file or directory
-run_demo.py --trace run.trace --diagram .: cannot write .: Is a directory
+run_demo.py --trace run.trace --diagram .: cannot write .: {IS_A_DIRECTORY}
 run_demo.py --trace run --diagram ./run: --trace and --diagram need different files
 run_demo.py figure-8 --stop: unrecognized arguments: --stop
 run_demo.py break S8.8 --diagram /nowhere/run.svg: cannot write /nowhere/run.svg: No such file or directory
@@ -81,6 +82,6 @@ def test_a_wrong_argument_gets_one_clear_error(line: str, say: Say, tmp_path: Pa
     typed, _, complaint = line.partition(": ")
     code, out, err = say(typed)
     assert (code, out) == (2, "")
-    last = err.splitlines()[-1]
+    last = with_slashes(err.splitlines()[-1])
     assert last.startswith(typed.split()[0]) and "error: " in last and complaint in last
     assert (tmp_path / "run.trace").read_text(encoding="utf-8") == "of yesterday"

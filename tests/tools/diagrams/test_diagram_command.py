@@ -9,6 +9,7 @@ from xml.etree import ElementTree
 import pytest
 from commands_in_process import Say
 from svg_trees import words_in
+from systems import IS_A_DIRECTORY, with_slashes
 from traces import DONE, HEARTBEAT, WRITE, Script, small
 
 from raft_threads.learn.diagrams.space_time import MOST_ROWS, Window
@@ -134,7 +135,7 @@ def test_a_long_run_is_drawn_from_its_beginning(say: Say, traced: Callable[..., 
     "arguments, code, complaint",
     [
         ("no.trace", 1, "no.trace: No such file or directory"),
-        ("..", 1, "..: Is a directory"),
+        ("..", 1, f"..: {IS_A_DIRECTORY}"),
         ("damaged.trace", 1, "damaged.trace:2: this is not JSON"),
         ("empty.trace", 1, "the trace holds no event"),
         ("empty.trace --text", 1, "the trace holds no event"),
@@ -163,7 +164,7 @@ def test_what_is_wrong_is_said_in_one_line_and_the_trace_stays_as_it_is(
     Path("empty.trace").write_text(header, encoding="utf-8")
     exit_code, output, errors = say(f"diagram {arguments}")
     assert (exit_code, output) == (code, "")
-    last = errors.splitlines()[-1]
+    last = with_slashes(errors.splitlines()[-1])
     assert complaint in last and last.startswith("raft-threads")
     assert code == 2 or len(errors.splitlines()) == 1
     assert Path("run.trace").read_bytes() == before and not Path("run.svg").exists()

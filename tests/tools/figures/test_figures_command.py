@@ -12,6 +12,7 @@ from unittest import mock
 import pytest
 from played_figures import printed
 from processes import ROOT, heed_ctrl_c, send_when_it_waits
+from systems import needs_signals
 
 from raft_threads import __main__ as command_line
 from raft_threads import election
@@ -40,6 +41,7 @@ def test_live_a_figure_tells_what_its_servers_do_between_the_same_scenes(capsys:
     assert all(paragraph in live for paragraph in printed("figure-8")[0].split("\n\n"))
 
 
+@needs_signals
 def test_a_reader_who_has_seen_enough_gets_no_traceback() -> None:
     """Ctrl-C where a figure waits for a key: exit code 130, as with the scenarios."""
     command, pipe = [*PROGRAM, "figure-8", "--step"], subprocess.PIPE

@@ -13,6 +13,7 @@ import pytest
 from commands_in_process import Said, Say
 from processes import environment, run_code
 from raft_mistakes import file_with
+from systems import PYTHON, needs_a_posix_shell
 
 from raft_threads.cli.output_files import refuse_unwritable
 from raft_threads.learn.rules import RULES, Rule, resolve
@@ -72,7 +73,7 @@ def test_a_rule_is_shown_with_its_code_and_the_command_that_stops_in_it(rule: Ru
     place = place_of(rule.function)
     code = (ROOT / place.path).read_text(encoding="utf-8").splitlines()
     assert place.text.splitlines()[0] == code[place.line - 1].strip()
-    assert f"   python3 run_demo.py step {rule.id}" in sheet(rule)
+    assert f"   {PYTHON} run_demo.py step {rule.id}" in sheet(rule)
     function = resolve(rule.function)
     if isinstance(function, type):
         function = vars(function).get("__post_init__", vars(function)["__init__"])
@@ -142,6 +143,7 @@ def test_figure_2_shows_each_of_its_rules_with_its_function(say: Say) -> None:
         assert f"{rule.id} {rule.says} {function}, {place.path}:{place.line} " in out
 
 
+@needs_a_posix_shell
 def test_a_reader_who_has_seen_enough_ends_a_command_without_a_word() -> None:
     """`run_demo.py rule | head -1`, and a pager that is left: no traceback."""
     first_line_only = f"'{sys.executable}' run_demo.py rule --list | head -1"

@@ -141,7 +141,7 @@ def test_a_loop_that_never_comes_back_to_the_simulator_is_ended(tmp_path, say, m
 
 def test_a_failed_seed_is_drawn_and_can_be_repeated_from_a_file_as_windows_saves_it(tmp_path, say):
     server = edited(tmp_path, "while self.state.commit_index <", "if self.state.commit_index <")
-    server.write_bytes(b"\xef\xbb\xbf" + server.read_bytes().replace(b"\n", b"\r\n"))
+    server.write_bytes(server.read_text(encoding="utf-8").replace("\n", "\r\n").encode("utf-8-sig"))
     code, out, _ = say(
         "run_demo.py", "simulate", "--server", server, "--seeds", "0:32", "--diagram", tmp_path / "a.svg"
     )

@@ -14,6 +14,7 @@ from typing import Any, Callable
 import pytest
 from bare_simulation import Simulation, simulation
 from raw_sockets import PATIENCE
+from systems import needs_signals
 
 from raft_threads.learn.simulation import scheduler as scheduler_module
 from raft_threads.learn.simulation.cluster import SimulatedCluster
@@ -179,6 +180,7 @@ def work_and_interrupt(simulated: Simulation, finished: list[bool]) -> None:
         simulated.time.sleep(0.001)
 
 
+@needs_signals
 def test_ctrl_c_stops_the_thread_that_runs_at_its_next_step(simulated: Simulation) -> None:
     """And main could go on, if it caught the exception."""
     finished: list[bool] = []
@@ -192,6 +194,7 @@ def test_ctrl_c_stops_the_thread_that_runs_at_its_next_step(simulated: Simulatio
         worker.join()
 
 
+@needs_signals
 def test_a_tests_time_limit_tells_what_all_threads_did(simulated: Simulation) -> None:
     """pytest-timeout raises in main, from a signal handler."""
     start(simulated, "worker", work_and_interrupt, simulated, [])
@@ -203,6 +206,7 @@ def test_a_tests_time_limit_tells_what_all_threads_did(simulated: Simulation) ->
     assert lines_about("idle", report)[0] == "waits for 1e+09 s to go by"
 
 
+@needs_signals
 def test_a_thread_that_comes_to_no_step_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     """It cannot be stopped. It is named, with its stack, and left behind."""
     monkeypatch.setattr(scheduler_module, "INTERRUPTED_WAIT", 0.2)

@@ -16,7 +16,6 @@ from snapshots import (
     indexes,
     log_from,
     metadata_of,
-    opened,
     records_of,
     replace_log,
     take_snapshot,
@@ -72,7 +71,7 @@ def test_a_real_directory_has_the_same_files(tmp_path: Path) -> None:
     """Whatever was saved, there and here."""
     disk = SimulatedDisk(Scheduler(Policy(CALM, random.Random(1))), "n1", random.Random(1))
     live(disk.open(), lambda promised: None)
-    storage, _ = opened(tmp_path)
+    storage = FileStorage(tmp_path, "raft", "n1")
     live(storage, lambda promised: None)
     storage.close()
     real = files_in(tmp_path)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import importlib.util
 import mimetypes
 import re
-import shlex
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -20,6 +19,7 @@ import pytest
 from chromium import Browser
 from commands_in_process import Say
 from pages import ROOT, Page
+from systems import FILE_EXISTS, PYTHON, needs_a_posix_shell, words_of
 from web_site import HAS_PYODIDE, served
 
 from raft_threads.learn.lab.web import LocalServer
@@ -40,7 +40,7 @@ WITHOUT_JSPI = "delete WebAssembly.Suspending"
     ("arguments", "says"),
     [
         ("full", "full holds other files; name a new folder"),
-        ("file", "cannot write file: File exists"),
+        ("file", f"cannot write file: {FILE_EXISTS}"),
         ("new --address example.org", "'example.org' is no address; it begins with https://"),
         ("new --pyodide full", "'full' is neither an address nor a folder with pyodide.mjs"),
         ("full --serve", "full holds no site; write it first, without --serve"),
@@ -83,12 +83,13 @@ def test_the_server_that_it_suggests_sends_the_right_types(say: Say, monkeypatch
     monkeypatch.setattr(importlib.util, "find_spec", lambda name: name)
     monkeypatch.setattr(command, "write", lambda out, *_: [(out / name).touch() for name in (command.MARK, *wanted)])
     monkeypatch.setattr(LocalServer, "serve_forever", ask_for_each)
-    program, *words = shlex.split(say("run_demo.py", "site", "my site").out.partition("python3 ")[2])
+    program, *words = words_of(say("run_demo.py", "site", "my site").out.partition(f"{PYTHON} ")[2])
     suggested = [Path(program).name, *words]
     assert say(*suggested, "--port", 0).code == 0 and sent == wanted
     assert "cannot listen on port 70000" in say(*suggested, "--port", 70000).err
 
 
+@needs_a_posix_shell
 @pytest.mark.parametrize(
     ("gh", "outcome"),
     [

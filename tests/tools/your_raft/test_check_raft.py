@@ -35,6 +35,7 @@ from planted_rafts import (
 )
 from processes import command_line, environment, heed_ctrl_c
 from raw_sockets import PATIENCE
+from systems import needs_signals, needs_taskkill, windows_lacks
 from virtual_rafts import check_virtually
 
 from raft_threads.learn.lab.recorded import moments_in
@@ -61,6 +62,7 @@ def runs_side_by_side(tmp_path_factory: pytest.TempPathFactory) -> Runs:
 
 
 @pytest.mark.repeats
+@needs_taskkill
 def test_real_processes_that_save_nothing_are_found_out_when_they_are_killed(tmp_path: Path) -> None:
     """The mistake ends the run within seconds; the long --time is for bad luck on a busy machine."""
     ended = check_variant(MISTAKES["nothing saved"], tmp_path, "--time=120")
@@ -146,6 +148,7 @@ def test_a_program_that_offers_no_cas_is_not_called_sound(tmp_path: Path, monkey
     assert said.code == 2 and "clients can write and read, but no cas succeeds" in said.err
 
 
+@needs_taskkill
 @pytest.mark.parametrize("name", ["sound", "ours"])
 def test_a_sound_program_gives_no_alarm_and_the_run_says_what_it_has_not_tried(runs: Runs, name: str) -> None:
     ended = runs[name][1].result()
@@ -155,6 +158,7 @@ def test_a_sound_program_gives_no_alarm_and_the_run_says_what_it_has_not_tried(r
     assert ("killed servers (--kill)" in ended.stdout) == (name == "ours")
 
 
+@needs_taskkill
 def test_other_commands_read_the_folder_of_a_run(runs: Runs, say: Say) -> None:
     folder, run = runs["sound"]
     run.result()
@@ -186,6 +190,7 @@ def test_the_lab_plays_the_real_messages_and_ends_with_the_mistake(tmp_path: Pat
     assert last["lost_property"] and last["rule"] == variant.rule and last["why"] in said
 
 
+@needs_taskkill
 def test_the_lab_counts_votes_and_the_leaders_own_entries_and_names_the_sender(runs: Runs) -> None:
     folder, run = runs["sound"]
     run.result()
@@ -214,6 +219,7 @@ print("my last words", file=sys.stderr, flush=True)
 """
 
 
+@needs_taskkill
 @pytest.mark.parametrize(
     ("program", "complaint"),
     [
@@ -279,7 +285,7 @@ def test_each_client_counts_from_1_and_each_key_starts_with_0(tmp_path: Path) ->
     assert list({write["key"]: write["value"] for write in writes}.values()) == [0, 0]
 
 
-@pytest.mark.skipif(sys.platform == "win32", reason="has no #! lines")
+@windows_lacks("#! lines")
 @pytest.mark.parametrize(
     ("first_line", "complaint"),
     [(b"#!/no/such/python\n", "#!/no/such/python, does not exist"), (b"#!/bin/sh\r\n", "ends with CR LF")],
@@ -291,6 +297,7 @@ def test_a_script_without_its_interpreter_is_not_called_missing(say: Say, first_
     assert said.code == 2 and complaint in said.err and "No such file" not in said.err
 
 
+@needs_taskkill
 def test_messages_that_have_waited_too_long_for_us_are_lost(say: Say, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(cluster, "LONG_DELAY", -1.0)
     program = (
@@ -300,12 +307,14 @@ def test_messages_that_have_waited_too_long_for_us_are_lost(say: Say, monkeypatc
     assert " lost: x from " in Path("raft-run", "run.log").read_text(encoding="utf-8")
 
 
+@needs_taskkill
 def test_a_program_that_never_answers_init_is_told_to_flush(say: Say, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(steps, "TIME_TO_START", 0.1)
     said = say("check-raft", sys.executable, "-S", "-c", "input(); input()")
     assert said.code == 2 and "n1 has not answered init" in said.err and "flush" in said.err
 
 
+@needs_taskkill
 def test_a_program_that_serves_no_client_is_not_called_sound(say: Say, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(steps, "PROGRESS_TIMEOUT", 0.1)
     said = say(
@@ -333,7 +342,7 @@ def test_wrong_arguments_are_refused(say: Say, arguments: str, complaint: str) -
     assert (said.code, said.out) == (2, "") and complaint in said.err.splitlines()[-1]
 
 
-@pytest.mark.skipif(sys.platform == "win32", reason="needs signals and fork")
+@needs_signals
 @pytest.mark.parametrize("number", [pytest.param(signal.SIGINT, marks=pytest.mark.repeats), signal.SIGTERM])
 def test_after_an_interrupt_all_servers_and_their_children_are_gone(tmp_path: Path, number: int) -> None:
     """Each of the six processes has a connection to this test, which ends when the process does."""

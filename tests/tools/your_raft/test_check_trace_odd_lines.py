@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import shlex
 import sys
 from itertools import accumulate, count
 from pathlib import Path
@@ -14,6 +13,7 @@ import pytest
 import small_raft
 from commands_in_process import Said, Say
 from small_raft import SmallRaft, World
+from systems import needs_pipes_with_paths, words_of
 
 from raft_threads.learn.checks.states import UNKNOWN, Entry, ServerState
 from raft_threads.learn.your_raft.read_printed_lines import BadLines, Place, seconds
@@ -146,7 +146,7 @@ def test_a_role_that_is_a_number_in_quotes_needs_a_name_too(check: Check) -> Non
     assert "--roles follower,candidate,leader" in check(line(1, "2"), line(2, "2")).err
 
 
-@pytest.mark.skipif(not os.path.isdir("/dev/fd"), reason="this system has no names for pipes")
+@needs_pipes_with_paths
 def test_a_pipe_with_a_name_is_read_from_its_beginning(say: Say) -> None:
     reading, writing = os.pipe()
     with open(reading, encoding="utf-8"), open(writing, "w", encoding="utf-8") as pipe:
@@ -316,7 +316,7 @@ def test_what_is_not_a_time_is_refused(time: Any) -> None:
 def test_suggested_commands_quote_their_paths(say: Say, tmp_path: Path) -> None:
     trace = tmp_path / "my run.trace"
     *_, diagram, lab = say("check-trace", PRINTED / "sound" / "all.jsonl", "-o", trace).out.splitlines()
-    assert str(trace) in shlex.split(diagram) and str(trace) in shlex.split(lab)
+    assert str(trace) in words_of(diagram) and str(trace) in words_of(lab)
     folder = tmp_path / "my raft"
     folder.mkdir()
-    assert str(folder) in shlex.split(say("run_demo.py", "exercise", "run", folder, "story").err.split("`")[1])
+    assert str(folder) in words_of(say("run_demo.py", "exercise", "run", folder, "story").err.split("`")[1])

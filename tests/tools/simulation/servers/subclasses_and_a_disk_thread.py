@@ -83,7 +83,7 @@ class Server(socketserver.ThreadingTCPServer):
         self.lock = threading.RLock()
         self.work, self.progress = threading.Condition(self.lock), threading.Condition(self.lock)
         self.state = State(id=name, servers=PORTS)
-        self.fd = os.open(f"/tmp/raft-{name}.log", os.O_RDWR | os.O_CREAT | os.O_APPEND)
+        self.fd = os.open(os.path.expanduser(f"~/raft-{name}.log"), os.O_RDWR | os.O_CREAT | os.O_APPEND)
         for line in os.read(self.fd, 1 << 24).splitlines():
             self.state.current_term, self.state.voted_for, entries = from_line(line)
             replication.delete_conflicting_entries(self.state.log, entries)
