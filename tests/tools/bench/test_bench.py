@@ -15,8 +15,8 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
-from processes import environment, run
-from systems import needs_fork, windows_lacks
+from processes import environment, run, run_code
+from systems import IS_WINDOWS, needs_fork, windows_lacks
 
 from raft_threads.__main__ import main
 from raft_threads.learn.bench import command, pysyncobj_peer, rounds
@@ -211,6 +211,20 @@ def test_it_measures_real_processes_and_writes_down_every_round(tmp_path: Path) 
     assert found["works"]["get 10 B, 64 clients"][0]["rate"] > 0
     assert found["floor"][0].keys() == {"fsync", "round_trip", "chain"}
     assert list(data.iterdir()) == []
+
+
+def test_by_default_the_floor_is_measured_unless_the_system_cannot_fork() -> None:
+    program = """
+from raft_threads.__main__ import main
+from raft_threads.learn.bench import command, floor
+command.REPEATED.clear()
+command.ONCE.clear()
+floor.TIMES = 1
+raise SystemExit(main(["bench", "--rounds", "1"]))
+"""
+    done = run_code(program)
+    assert done.returncode == 0, done.stderr
+    assert ("an fsync" in done.stdout) == (not IS_WINDOWS)
 
 
 def test_a_peer_that_is_not_installed_is_named_with_how_to_install_it(
