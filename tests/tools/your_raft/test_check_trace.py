@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 from small_raft import LEADER, SmallRaft, World
+from systems import PYTHON
 
 from raft_threads import __main__ as command_line
 from raft_threads.learn.diagrams.run import Run
@@ -256,7 +257,7 @@ def test_a_deletion_without_a_conflict_is_explained(tmp_path: Path, capsys: pyte
     first = said.partition("Read again:\n   ")[2].splitlines()[0]
     assert code == 1 and first.startswith("F2.AppendEntries.3 (")
     assert first.endswith("Without a conflict, delete nothing, even if the log is longer than what the leader sent.")
-    assert "   python3 run_demo.py rule F2.AppendEntries.3\n" in said
+    assert f"   {PYTHON} run_demo.py rule F2.AppendEntries.3\n" in said
     assert f"Your own lines between these two show what S1 did: {file}:1-3\n" in said
     file.write_text(before + after, encoding="utf-8")
     assert "Your own lines" not in check(capsys, file)[1]
