@@ -329,7 +329,7 @@ NAMED = {
         "self.state.voted_for, entries = from",
         "_, entries = from",
         "self.read_file()  #",
-        "print('starts', file=open('my.log', 'a'), flush=True); self.read_file()  #",
+        "print('starts', file=open('my.log', 'a', encoding='utf-8'), flush=True); self.read_file()  #",
     ),
     "a vote that is saved only with the next entry": (
         "replies, although that is not on disk yet",

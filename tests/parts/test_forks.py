@@ -43,7 +43,7 @@ def child(run):
             os._exit(0)
     try:
         ours.settimeout(PATIENCE)
-        with ours, theirs, ours.makefile() as lines:
+        with ours, theirs, ours.makefile(encoding="utf-8") as lines:
             yield ast.literal_eval(lines.readline())
     finally:
         os.kill(pid, signal.SIGKILL)

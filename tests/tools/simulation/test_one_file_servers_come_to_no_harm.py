@@ -69,6 +69,7 @@ WAYS_TO_LOG = {
 }
 
 
+@pytest.mark.filterwarnings("ignore:'encoding' argument")  # most learners give their log files none
 @pytest.mark.parametrize("way", WAYS_TO_LOG)
 def test_a_server_may_log_to_a_file_and_the_real_files_and_loggers_stay_as_they_are(way, simulate, tmp_path):
     (tmp_path / "mine.log").write_text("precious", encoding="utf-8")
@@ -130,7 +131,7 @@ def test_a_server_reads_its_settings_and_a_package_beside_it(simulate, tmp_path)
     (tmp_path / "mine").mkdir()
     (tmp_path / "mine" / "__init__.py").write_text("from .settings import load", encoding="utf-8")
     (tmp_path / "mine" / "settings.py").write_text(
-        "import json\ndef load(): return json.load(open('config.json'))", "utf-8"
+        "import json\ndef load(): return json.load(open('config.json', 'rb'))", "utf-8"
     )
     code, out, errors = simulate("TIMING = ", "import mine; PORTS = mine.load(); TIMING = ")
     assert (code, errors) == (0, ""), out

@@ -15,7 +15,7 @@ from raft_threads.messages import AppendEntries, AppendEntriesReply, RequestVote
 from raft_threads.state import Role
 
 PORTS = first_server.PORTS
-logging.basicConfig(level="INFO", handlers=[logging.handlers.RotatingFileHandler("raft.log", "a", 2000, 1)])
+logging.basicConfig(level="INFO", handlers=[logging.handlers.RotatingFileHandler("raft.log", "a", 2000, 1, "utf-8")])
 
 
 class Server(first_server.Server):

@@ -46,7 +46,7 @@ class Server:
             yield self.state
             if not self.state.is_saved():
                 descriptor, path = tempfile.mkstemp(dir=".")
-                with os.fdopen(descriptor, "w") as file:
+                with os.fdopen(descriptor, "w", encoding="utf-8") as file:
                     file.write(dumps([self.state.current_term, self.state.voted_for, self.state.log.all_entries()]))
                     file.flush()
                     os.fsync(descriptor)
@@ -67,7 +67,7 @@ class Server:
                     clients.append(listener.accept()[0])
                     continue
                 clients.remove(ready)
-                with ready, ready.makefile() as file:
+                with ready, ready.makefile(encoding="utf-8") as file:
                     if line := file.readline():
                         ready.send(dumps(self.respond(*loads(line))).encode())
 
@@ -98,7 +98,7 @@ class Server:
         kind = type(request).__name__
         connection = socket.create_connection(("127.0.0.1", PORTS[peer]), 1)  # an error ends this thread
         connection.sendall(dumps([kind, request]).encode())
-        reply = getattr(messages, kind + "Reply")(*loads(connection.makefile().readline()))
+        reply = getattr(messages, kind + "Reply")(*loads(connection.makefile(encoding="utf-8").readline()))
         rule = election.handle_request_vote_reply if kind == "RequestVote" else replication.handle_append_entries_reply
         with self.locked() as state:
             rule(state, peer, request, reply)
