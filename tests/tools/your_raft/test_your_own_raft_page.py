@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import shutil
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 from pages import ROOT, Page
+from systems import quoted, words_of
 
 from raft_threads import __main__ as command_line
 from raft_threads.learn.your_raft.read_printed_lines import Reader
@@ -32,7 +34,7 @@ def test_the_answer_on_the_page_is_what_one_gets(
 PROGRAMS = {
     "python": (
         "all.py",
-        ["python3 all.py"],
+        [f"{quoted(sys.executable)} all.py"],
         """import json, sys, time
 from types import SimpleNamespace
 class Raft:
@@ -146,14 +148,14 @@ COMPILED = ("java", "rust", "cpp", "go")
 )
 def test_the_function_for_each_language_prints_what_is_read(language: str, tmp_path: Path) -> None:
     file, commands, program = PROGRAMS[language]
-    if shutil.which(commands[0].split()[0]) is None:
+    if shutil.which(words_of(commands[0])[0]) is None:
         pytest.skip(f"{language} is not installed")
     (show,) = (box for name, box in PAGE.boxes if name == language)
     if language == "python":
         show = "".join(f"    {line}" for line in show.splitlines(keepends=True))
     (tmp_path / file).write_text(program.replace("SHOW\n", show), encoding="utf-8")
     for command in commands:
-        done = subprocess.run(command.split(), cwd=tmp_path, capture_output=True, text=True)
+        done = subprocess.run(words_of(command), cwd=tmp_path, capture_output=True, text=True)
         assert done.returncode == 0, done.stderr
     (tmp_path / "all.jsonl").write_text(done.stderr, encoding="utf-8")
     (verdict,) = verdicts(Reader([str(tmp_path / "all.jsonl")]), keep=True)
