@@ -22,8 +22,10 @@ PYTHON = "py" if IS_WINDOWS else "python3"
 DIFF = "fc.exe" if IS_WINDOWS else "diff"
 # What the system says if a program opens a directory as a file.
 IS_A_DIRECTORY = "Permission denied" if IS_WINDOWS else "Is a directory"
-# What it says about a name that is taken. Windows says that in the user's language, so any words will do.
-FILE_EXISTS = "" if IS_WINDOWS else "File exists"
+# Windows has its own words for these errors, in the user's language. The numbers are its codes for them.
+ADDRESS_IN_USE = "WinError 10048" if IS_WINDOWS else "in use"
+CONNECTION_REFUSED = ctypes.FormatError(10061).rstrip(".") if IS_WINDOWS else "Connection refused"
+FILE_EXISTS = ctypes.FormatError(183).rstrip(".") if IS_WINDOWS else "File exists"
 # By how many seconds a wait may seem too short. Before Python 3.13, the clocks of Windows advance 64 times a second.
 CLOCK_TICK = 0.016 if IS_WINDOWS else 0
 

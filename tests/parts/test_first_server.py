@@ -150,10 +150,10 @@ def test_a_server_goes_on_while_its_log_is_printed(monkeypatch: pytest.MonkeyPat
 def test_a_damaged_file_is_left_as_it_is(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, text: str) -> None:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setitem(first_server.PORTS, "n1", 0)
-    Path("n1.raft").write_text(text)
+    Path("n1.raft").write_text(text, encoding="utf-8")
     with pytest.raises(SystemExit, match=r"^n1\.raft is damaged: .*\.$"):
         serve(first_server.Server, "n1", first_server.PORTS)
-    assert Path("n1.raft").read_text() == text
+    assert Path("n1.raft").read_text(encoding="utf-8") == text
 
 
 def test_wherever_a_crash_cuts_off_the_file_the_changes_before_it_are_read() -> None:

@@ -2,7 +2,6 @@
 
 import json
 import shutil
-import socket
 import threading
 from contextlib import ExitStack, contextmanager, nullcontext
 from pathlib import Path
@@ -13,6 +12,7 @@ from doubles import NEVER, ScriptedTransport
 from own_programs import Counter, counter_with, failure_of, serving
 from processes import wait_until
 from raw_sockets import PATIENCE, free_addresses
+from systems import needs_to_replace_open_files
 
 from raft_threads import SERVER_OPTIONS, Client, NotExecuted, OutcomeUnknown, RaftServer
 from raft_threads.cli.programs import main
@@ -218,7 +218,7 @@ def test_a_client_that_outlives_a_wiped_cluster_says_to_make_a_new_client(tmp_pa
                 client.execute(b"count")
 
 
-@pytest.mark.skipif(not hasattr(socket, "AF_UNIX"), reason="Windows lets no program delete open files")
+@needs_to_replace_open_files
 @pytest.mark.parametrize("slip", ["rm -r", "rm log", "rm -r, and a backup in its place"])
 def test_a_server_stops_when_its_files_are_deleted(tmp_path, monkeypatch, slip):
     monkeypatch.setattr("raft_threads.server.process.directory_thread._CHECK_EVERY", 0.01)
@@ -233,7 +233,7 @@ def test_a_server_stops_when_its_files_are_deleted(tmp_path, monkeypatch, slip):
         assert "was deleted or moved while the server ran" in str(failure_of(server.node))
 
 
-@pytest.mark.skipif(not hasattr(socket, "AF_UNIX"), reason="Windows lets no program replace open files")
+@needs_to_replace_open_files
 @pytest.mark.parametrize("is_idle", [True, False])
 def test_a_server_whose_log_was_replaced_by_a_copy_stops_and_acknowledges_nothing_more(tmp_path, monkeypatch, is_idle):
     monkeypatch.setattr("raft_threads.server.process.directory_thread._CHECK_EVERY", 0.01 if is_idle else 1000)

@@ -13,7 +13,7 @@ from typing import Callable
 import pytest
 from doubles import Background, agree
 from raw_sockets import PATIENCE, Listening, RawServer, free_addresses, line, refuse_all
-from systems import CLOCK_TICK
+from systems import CLOCK_TICK, CONNECTION_REFUSED
 
 from raft_threads.log import LogEntry
 from raft_threads.messages import AppendEntries, AppendEntriesReply, Reply, Request, RequestVote, RequestVoteReply
@@ -270,7 +270,7 @@ def test_the_timeout_is_for_all_addresses_of_a_name(monkeypatch: pytest.MonkeyPa
             connect(Hello("raft"), None, Address("n1.example", 3300), 3.0).close()
         assert server.accepted == 3
         places[:] = [refusing, refusing]
-        with pytest.raises(CannotConnect, match="Connection refused"):
+        with pytest.raises(CannotConnect, match=CONNECTION_REFUSED):
             Connection(Address("n1.example", 3300), PATIENCE)
 
 

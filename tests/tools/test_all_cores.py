@@ -16,9 +16,10 @@ import all_cores
 import pytest
 from processes import environment, send_when_it_waits, wait_until
 from raw_sockets import PATIENCE, ports_of
+from systems import needs_fork
 from terminals import Terminal
 
-pytestmark = pytest.mark.skipif(not hasattr(os, "fork"), reason="this system can't fork a process")
+pytestmark = needs_fork
 
 PYTEST = [sys.executable, "-m", "pytest", "-p", "all_cores", "-p", "no:randomly", "--processes=2", "--basetemp=tmp"]
 PYTEST += ["-p", "no:unraisableexception"]  # it ends each run with five collections of garbage
@@ -57,7 +58,7 @@ def write(folder: Path, **files: str) -> None:
     os.mkfifo(folder / "meeting")
     (folder / "pytest.ini").touch()
     for name, text in files.items():
-        (folder / f"{name}.py").write_text(f"import os, time, warnings, pytest\n{text}")
+        (folder / f"{name}.py").write_text(f"import os, time, warnings, pytest\n{text}", encoding="utf-8")
 
 
 def run(folder: Path, *options: str) -> subprocess.CompletedProcess[str]:
@@ -95,7 +96,7 @@ def test_timeouts_warnings_skips_and_durations_are_reported(mixed: SimpleNamespa
 def test_the_junit_file_and_the_last_failures_are_complete(mixed: SimpleNamespace) -> None:
     junit = ElementTree.parse(mixed.folder / "junit.xml")
     assert (len(junit.findall(".//testcase")), len(junit.findall(".//failure"))) == (8, 4)
-    assert (mixed.folder / ".pytest_cache/v/cache/lastfailed").read_text().count("test_a.py::") == 4
+    assert (mixed.folder / ".pytest_cache/v/cache/lastfailed").read_text(encoding="utf-8").count("test_a.py::") == 4
 
 
 @pytest.mark.parametrize(("statement", "code"), [("assert False", 1), ("pytest.exit('enough', 7)", 7)])

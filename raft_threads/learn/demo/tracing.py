@@ -56,7 +56,7 @@ class Recording:
         """Open the files before the scenario begins. Raises OSError, and then leaves all files as they were."""
         for path in (trace_path, diagram_path):
             if path is not None:
-                open(path, "a").close()
+                open(path, "ab").close()
         self._diagram_path = diagram_path
         self._title = str(metadata["scenario"])
         self._file: io.TextIOBase = io.StringIO()

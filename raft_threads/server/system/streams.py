@@ -53,11 +53,11 @@ def complaint_about(error: OSError) -> str:
 def stand_in_for_closed_streams() -> None:
     """Open an empty stream for each standard stream that is closed (`<&-`, `>&-`, `2>&-`)."""
     if sys.stdin is None:
-        sys.stdin = open(os.devnull)
+        sys.stdin = open(os.devnull, encoding="utf-8")
     if sys.stdout is None:
-        sys.stdout = open(os.devnull, "w")
+        sys.stdout = open(os.devnull, "w", encoding="utf-8")
     if sys.stderr is None:
-        sys.stderr = open(os.devnull, "w")
+        sys.stderr = open(os.devnull, "w", encoding="utf-8")
 
 
 def assume_width() -> None:

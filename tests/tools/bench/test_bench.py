@@ -16,7 +16,7 @@ from types import SimpleNamespace
 
 import pytest
 from processes import environment, run, run_code
-from systems import IS_WINDOWS, needs_fork, windows_lacks
+from systems import CONNECTION_REFUSED, IS_WINDOWS, needs_fork, windows_lacks
 
 from raft_threads.__main__ import main
 from raft_threads.learn.bench import command, pysyncobj_peer, rounds
@@ -89,7 +89,7 @@ def test_a_load_without_a_leader_fails_with_the_answer(tmp_path: Path, addresses
     def load() -> None:
         run_load(lambda: OurClient(addresses["n1"], CLUSTER, ""), 1, 0.05, {})
 
-    with pytest.raises(BenchFailed, match="refused"):
+    with pytest.raises(BenchFailed, match=CONNECTION_REFUSED):
         load()
     server = KeyValueServer("n1", addresses, tmp_path / "n1", cluster=CLUSTER)
     server.start()

@@ -17,6 +17,7 @@ import pytest
 from pages import ROOT
 from processes import environment
 from svg_trees import groups
+from systems import needs_signals, windows_lacks
 from terminals import Terminal
 
 from raft_threads.__main__ import main_of_demo as main
@@ -415,6 +416,7 @@ def test_the_list_names_every_scenario(capsys: pytest.CaptureFixture[str]) -> No
     assert listed in help and max(map(len, help.splitlines())) <= 80
 
 
+@needs_signals
 @pytest.mark.parametrize(
     "scenario, moment, number",
     [
@@ -467,11 +469,11 @@ def test_a_story_stops_when_its_pager_is_closed_unless_it_is_recorded(is_recorde
     assert bool(played) == is_recorded
 
 
-@pytest.mark.skipif(sys.platform == "win32", reason="there, only the next write finds that out")
+@windows_lacks("a way to find a closed pipe without writing to it")
 def test_a_pause_ends_when_the_pager_is_closed_although_nothing_is_printed() -> None:
     reading, writing = os.pipe()
     os.close(reading)
-    with open(writing, "w") as pipe:
+    with open(writing, "w", encoding="utf-8") as pipe:
         stage = Stage("human", pipe)
         stage.pause(3600.0)
     with pytest.raises(BrokenPipeError):

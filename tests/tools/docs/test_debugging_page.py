@@ -13,7 +13,7 @@ import pytest
 from processes import ROOT
 from terminals import Terminal
 
-PAGE = (ROOT / "docs" / "debugging.md").read_text()
+PAGE = (ROOT / "docs" / "debugging.md").read_text(encoding="utf-8")
 # A command that is typed into a shell, and the sessions with pdb that follow it.
 STARTS = re.findall(
     r"^```\n(?:python3|\.venv/bin/python) (-m pdb .*|-m pytest .*|run_demo\.py step .*)\n```$"
@@ -22,7 +22,7 @@ STARTS = re.findall(
     flags=re.MULTILINE,
 )
 LEAVE_OUT = doctest.ELLIPSIS | doctest.NORMALIZE_WHITESPACE
-LAUNCH = json.loads((ROOT / ".vscode" / "launch.json").read_text())["configurations"]
+LAUNCH = json.loads((ROOT / ".vscode" / "launch.json").read_text(encoding="utf-8"))["configurations"]
 
 
 def without_what_changes(answer: str) -> str:
@@ -58,7 +58,7 @@ def test_what_the_page_says_can_be_typed_and_is_answered_as_it_says(command: str
 
 
 def test_the_page_begins_with_the_readmes_command() -> None:
-    assert f"\n.venv/bin/python {STARTS[0][0]}\n" in (ROOT / "README.md").read_text()
+    assert f"\n.venv/bin/python {STARTS[0][0]}\n" in (ROOT / "README.md").read_text(encoding="utf-8")
 
 
 def test_the_page_names_the_entries_of_launch_json() -> None:

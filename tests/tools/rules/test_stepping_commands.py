@@ -122,7 +122,7 @@ def test_back_types_no_command_again_that_only_looks(line):
 
 
 def test_the_words_are_there_in_every_pdb_that_starts_at_the_top_of_the_project():
-    assert "pdb_commands" in (ROOT / ".pdbrc").read_text()
+    assert "pdb_commands" in (ROOT / ".pdbrc").read_text(encoding="utf-8")
 
 
 def test_a_state_is_printed_with_what_tells_servers_apart_first():

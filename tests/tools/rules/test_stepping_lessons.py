@@ -20,12 +20,12 @@ left_out.__enter__()
 
 def test_a_failed_test_teaches_its_rule(tmp_path):
     """Here the rule of §5.4.2 is left out."""
-    (tmp_path / "broken.py").write_text(BROKEN)
+    (tmp_path / "broken.py").write_text(BROKEN, encoding="utf-8")
     done = subprocess.run(
         [sys.executable, "-m", "pytest", "-q", "-p", "broken", "-p", "no:cacheprovider"]
         + ["tests/paper/test_section_5_4_2_committing_from_previous_terms.py"],
         cwd=ROOT,
-        env={**os.environ, "PYTHONPATH": f"{ROOT}:{tmp_path}"},
+        env={**os.environ, "PYTHONPATH": f"{ROOT}{os.pathsep}{tmp_path}"},
         capture_output=True,
         text=True,
     )
@@ -57,7 +57,7 @@ def test_a_run_that_fails_names_the_rule_that_was_edited_or_none(tmp_path, rule)
     git = ["git", "-c", "user.name=A", "-c", "user.email=a@example.com", "-c", "commit.gpgsign=false"]
     for words in (["init", "-q"], ["add", str(path)], ["commit", "-qm", "Begin"]):
         subprocess.run([*git, *words], cwd=tmp_path, check=True, capture_output=True)
-    path.write_text(path.read_text(encoding="utf-8").replace(right, wrong), encoding="utf-8")
+    path.write_bytes(path.read_bytes().replace(right.encode(), wrong.encode()))  # the other lines keep their ends
 
     tests = [str(each) for each in (tmp_path / "tests" / "paper").glob("test_section_5_[24]*.py")]
     done = subprocess.run([sys.executable, "-m", "pytest", "-q", *tests], cwd=tmp_path, capture_output=True, text=True)

@@ -58,7 +58,7 @@ WAITING = (
 
 def line_of(file: str, text: str) -> int:
     """Return the number of the first line of a module that holds `text`."""
-    lines = (ROOT / "raft_threads" / file).read_text().splitlines()
+    lines = (ROOT / "raft_threads" / file).read_text(encoding="utf-8").splitlines()
     return next(number for number, line in enumerate(lines, 1) if text in line)
 
 
@@ -77,7 +77,7 @@ def at_a_prompt(*command: str) -> Iterator[Terminal]:
 def frozen(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Terminal]]:
     """Programs that are at their prompts together, and print nothing there."""
     path = tmp_path_factory.mktemp("frozen") / "test_with_a_breakpoint.py"
-    path.write_text(TEST_FILE)
+    path.write_text(TEST_FILE, encoding="utf-8")
     commands = {
         "breakpoint()": [sys.executable, SCRIPT, "breakpoint"],
         "pdb.Pdb().set_trace()": [sys.executable, SCRIPT, "bare"],
@@ -236,7 +236,7 @@ def test_a_breakpoint_that_is_set_in_one_thread_holds_in_all() -> None:
 def test_a_simulation_may_run_in_another_thread_than_the_one_that_pdb_has_begun_in(tmp_path: Path) -> None:
     """A breakpoint holds in its servers, and later in the first thread again."""
     path = tmp_path / "in_another_thread.py"
-    path.write_text(IN_ANOTHER_THREAD)
+    path.write_text(IN_ANOTHER_THREAD, encoding="utf-8")
     with at_a_prompt("-m", "pdb", str(path)) as terminal:
         terminal.ask(f"b {FIRST_LINE}")
         terminal.ask("b 7")
@@ -250,7 +250,7 @@ def test_a_simulation_may_run_in_another_thread_than_the_one_that_pdb_has_begun_
 def test_a_time_limit_does_not_end_a_test_at_whose_prompt_somebody_sits(tmp_path: Path) -> None:
     """pytest-timeout does not notice a prompt that pytest has not opened."""
     path = tmp_path / "test_with_a_bare_pdb.py"
-    path.write_text(TEST_FILE.replace('"breakpoint"', '"bare"'))
+    path.write_text(TEST_FILE.replace('"breakpoint"', '"bare"'), encoding="utf-8")
     options = ["-s", "--timeout", str(PATIENCE), "--timeout-method", "signal", "--rootdir", str(tmp_path)]
     with Terminal([*PYTEST, *options, str(path)]) as terminal:
         terminal.prompt()

@@ -52,7 +52,7 @@ with SimulatedCluster() as cluster:
     cluster.run_for(1)
 print("the end")
 """
-    (tmp_path / "mine.py").write_text(program)
+    (tmp_path / "mine.py").write_text(program, encoding="utf-8")
     with Terminal([sys.executable, str(tmp_path / "mine.py")]) as terminal:
         walk = Walk(terminal)
         walk.until("s", "_put")
@@ -78,7 +78,7 @@ with SimulatedCluster() as cluster:
     election.is_at_least_as_up_to_date(state.log, 0, 0)
     cluster.put("x", "1")
 """
-    (tmp_path / "mine.py").write_text(program)
+    (tmp_path / "mine.py").write_text(program, encoding="utf-8")
     with Terminal([sys.executable, str(tmp_path / "mine.py")]) as terminal:
         walk = Walk(terminal)
         terminal.ask("turn = 40 + 2")
