@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import errno
-import os
 import re
 import selectors
 import socket
@@ -14,6 +13,7 @@ from concurrent.futures import TimeoutError as TimedOut
 
 from raft_threads.server.network.addresses import Address
 from raft_threads.server.system.forks import keep_from_children
+from raft_threads.server.system.platforms import describe_error
 from raft_threads.server.system.running_time import CLOCK
 
 
@@ -121,7 +121,7 @@ def connect_to_any(places: list[Address], deadline: float) -> socket.socket:
                     if code == 0:
                         return attempt
                     attempt.close()
-                    problem = OSError(code, os.strerror(code))
+                    problem = OSError(code, describe_error(code))
             raise problem
         finally:
             for key in list(attempts.get_map().values()):
@@ -135,7 +135,7 @@ def _begin_to_connect(place: Address) -> socket.socket:
     code = attempt.connect_ex(place)
     if code not in (0, errno.EINPROGRESS, errno.EWOULDBLOCK):
         attempt.close()
-        raise OSError(code, os.strerror(code))
+        raise OSError(code, describe_error(code))
     return attempt
 
 
