@@ -288,3 +288,7 @@ def teach() -> None:
     debugger = frame.f_locals["self"]
     if not isinstance(debugger, Words):
         debugger.__class__ = type("Pdb", (Words, type(debugger)), {})
+    # In these Pythons, a pdb that has commands from a `.pdbrc` does not say where it has first stopped.
+    is_silent = (3, 11, 9) <= sys.version_info < (3, 12) or sys.version_info[:3] == (3, 12, 3)
+    if is_silent and not debugger.cmdqueue:
+        debugger.print_stack_entry(debugger.stack[debugger.curindex])
