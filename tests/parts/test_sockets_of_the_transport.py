@@ -334,7 +334,7 @@ def test_a_peer_that_we_cannot_connect_to_costs_little_time(monkeypatch: pytest.
         for timeout, reason in ((60.0, "timed out"), (0.05, "Invalid argument")):
             with pytest.raises(PeerDidNotAnswer, match=reason):
                 n1.call("n2", vote(1), timeout)
-    assert waited[0] <= 0.5 and waited[1] <= 0.05
+    assert waited[0] <= 0.5 and waited[1] <= 0.05 + CLOCK_TICK
 
 
 # The end

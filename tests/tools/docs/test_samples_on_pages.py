@@ -16,6 +16,7 @@ from types import FrameType
 import pytest
 from pages import PAGES, README, ROOT, Page
 from raw_sockets import free_addresses
+from systems import IS_WINDOWS
 
 import raft_threads
 from raft_threads import election, membership, sessions, state_machine
@@ -171,7 +172,7 @@ def test_the_papers_figures_are_those_that_the_command_prints(line: Line) -> Non
 def test_the_benchmarks_parts_are_those_of_the_page() -> None:
     """docs/performance.md."""
     parts = re.findall(r"^\| `([a-z-]+)` \|", page("performance.md").text, re.MULTILINE)
-    assert sorted(parts) == sorted(PARTS)
+    assert sorted(parts) == sorted([*PARTS, "floor"] if IS_WINDOWS else PARTS)
 
 
 # Formats, threads, continuous integration
