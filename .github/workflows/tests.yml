@@ -27,7 +27,7 @@ jobs:
       matrix:
         python: ["3.9", "3.14"]
     runs-on: windows-latest
-    timeout-minutes: 30
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v7
@@ -36,5 +36,7 @@ jobs:
       - run: python run_demo.py
       - run: python run_demo.py processes
       - run: python -m raft_threads.first_server
-      - run: python -m pip install -q pytest pytest-timeout
-      - run: python -m pytest -m "not soak and not browser" tests/paper tests/cluster tests/parts/test_addresses.py tests/parts/test_cluster_identity.py
+      # The test command of docs/README.md. It begins with `py` there, but that would ignore the version chosen above.
+      - run: python -m venv .venv
+      - run: .venv\Scripts\python -m pip install -q pytest pytest-timeout
+      - run: .venv\Scripts\python -m pytest
