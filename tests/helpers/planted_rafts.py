@@ -218,7 +218,7 @@ DIALECTS = {
 def check_raft(folder: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
     """Run the command in `folder`."""
     command = command_line("check-raft", *arguments)
-    return subprocess.run(command, cwd=folder, env=environment(), capture_output=True, encoding="utf-8")
+    return subprocess.run(command, cwd=folder, env=environment(), capture_output=True, text=True)
 
 
 def without_states(variant: Variant) -> Variant:
