@@ -110,14 +110,14 @@ def functions_in(text: str) -> dict[str, ast.FunctionDef]:
 
 
 def read_source(path: Path) -> str:
-    """Return the text of a file of Python, whatever encoding an editor has saved it in. Raises ExerciseError."""
+    """Return the text of a file of Python, whatever its encoding and its line ends. Raises ExerciseError."""
     content = path.read_bytes()
     told = encoding_of(content)
     for encoding in (told,) if told == "utf-16" else (told, "cp1252"):
         with suppress(UnicodeDecodeError):
             text = content.decode(encoding)
             if "\0" not in text:
-                return text
+                return text.replace("\r\n", "\n")
     raise ExerciseError(f"{path} is in an unknown encoding; save it as UTF-8")
 
 

@@ -12,10 +12,10 @@ import subprocess
 import sys
 from importlib import import_module
 from pathlib import Path
-from shlex import quote
 
 import pytest
 from commands_in_process import Say
+from systems import DIFF, PYTHON, quoted
 
 from raft_threads.learn.exercises import command
 from raft_threads.learn.exercises.exercise import (
@@ -36,7 +36,7 @@ from raft_threads.learn.rules import RULES, find_pytest
 from raft_threads.learn.site import cards
 
 ROOT = Path(__file__).resolve().parents[3]
-PAGE = (ROOT / "docs" / "exercises.md").read_text()
+PAGE = (ROOT / "docs" / "exercises.md").read_text(encoding="utf-8")
 EXERCISES = all_exercises()
 RULE = "F2.RequestVote.2.2"
 EMPTY = '    raise NotImplementedError("to be written: is_at_least_as_up_to_date")\n'
@@ -115,7 +115,7 @@ setattr(_pytest.python.Function, "runtest", lambda self: None)
 
 @pytest.mark.parametrize("name", EXERCISES)
 def test_only_the_bodies_of_its_functions_are_missing(name: str) -> None:
-    text, names = (ROOT / EXERCISES[name].path).read_text(), EXERCISES[name].functions
+    text, names = (ROOT / EXERCISES[name].path).read_text(encoding="utf-8"), EXERCISES[name].functions
     before, after = functions_in(text), functions_in(emptied(text, names))
     assert before.keys() == after.keys() and missing_in(after, before) == [each for each in before if each in names]
     for each in before:
@@ -151,10 +151,11 @@ def checked(name: str) -> tuple[bool, str]:
 def test_a_scratch_copy_is_made_and_the_learner_is_told_how_to_go_on(say: Say, tmp_path: Path) -> None:
     """With a command that can be typed, also when there is a blank in the path."""
     directory = tmp_path / "a new" / "copy"
+    path = directory / "raft_threads" / "election.py"
     code, said, _ = say("run_demo.py", "exercise", RULE.lower(), directory)
-    assert code == 0 and f"is_at_least_as_up_to_date, {directory}/raft_threads/election.py:" in said
-    assert f"{quote(str(ROOT / 'run_demo.py'))} exercise check '{directory}'\n" in said
-    assert EMPTY in (directory / "raft_threads" / "election.py").read_text()
+    assert code == 0 and f"is_at_least_as_up_to_date, {path}:" in said
+    assert f"{quoted(ROOT / 'run_demo.py')} exercise check {quoted(directory)}\n" in said
+    assert EMPTY.encode() in path.read_bytes(), "its lines end like those of the original, also on Windows"
     assert not list(directory.rglob("__pycache__"))
     code, said, _ = say("run_demo.py", "exercise", "check", directory)
     assert code == 1 and "Not written yet: 1 of 1. Next:\n   is_at_least_as_up_to_date, " in said
@@ -165,17 +166,17 @@ def test_right_and_wrong_are_told_apart_whatever_else_is_in_the_copy(monkeypatch
     """Tests, and all but the functions to be written, are the project's: a conftest.py in the copy changes nothing."""
     path = copy_for(RULE)
     for folder in ("", "paper", "cluster"):
-        (Path("copy") / "tests" / folder / "conftest.py").write_text(CHEATING)
-    text = path.read_text()
+        (Path("copy") / "tests" / folder / "conftest.py").write_text(CHEATING, encoding="utf-8")
+    text = path.read_text(encoding="utf-8")
     monkeypatch.setattr(run_tests, "stages_of", lambda *written: stages_of(*written)[:1])
     said = {}
     for solution in ("    return True\n", ELSEWHERE, RIGHT):
-        path.write_text(text.replace(EMPTY, solution))
+        path.write_text(text.replace(EMPTY, solution), encoding="utf-8")
         said[solution] = checked(RULE)
     assert [passed for passed, _ in said.values()] == [False, False, True], said
     wrong = said["    return True\n"][1]
     assert re.search(r"^1\. .*: RED, \d failed, .*\n      test_.*\n         assert .*\n         .*assert ", wrong)
-    written = re.escape(quote(f"--written={Path('copy').absolute()}"))
+    written = re.escape(quoted(f"--written={Path('copy').absolute()}"))
     assert re.search(rf" {written} -x tests/paper/test_\w+\.py::test_\w+\n$", wrong)
 
 
@@ -183,7 +184,7 @@ def test_right_and_wrong_are_told_apart_whatever_else_is_in_the_copy(monkeypatch
 def test_the_papers_own_way_to_decrement_next_index_is_right(monkeypatch: pytest.MonkeyPatch) -> None:
     """§5.3. It is only slower: one entry at a time."""
     path = copy_for("F2.Leaders.3.2")
-    path.write_text(re.sub(r"    raise NotImplementedError.*\n", BY_ONE, path.read_text()))
+    path.write_text(re.sub(r"    raise NotImplementedError.*\n", BY_ONE, path.read_text("utf-8")), "utf-8")
     monkeypatch.setattr(run_tests, "stages_of", lambda *written: stages_of(*written)[1:2])
     passed, said = checked("F2.Leaders.3.2")
     assert passed and said.startswith("1. all tests of this part of the paper: green"), said
@@ -213,23 +214,23 @@ def test_a_function_of_two_rules_is_judged_by_the_rule_of_the_exercise(
     name: str, is_right: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     path = copy_for(name)
-    path.write_text(re.sub(r"    raise NotImplementedError.*\n", WITHOUT_SNAPSHOTS, path.read_text()))
+    path.write_text(re.sub(r"    raise NotImplementedError.*\n", WITHOUT_SNAPSHOTS, path.read_text("utf-8")), "utf-8")
     monkeypatch.setattr(run_tests, "stages_of", lambda *written: stages_of(*written)[:1])
     passed, said = checked(name)
     assert passed == is_right, said
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "cp1252", "utf-16"])
-def test_a_file_is_read_in_the_encoding_in_which_it_was_saved(encoding: str, tmp_path: Path) -> None:
+def test_a_file_is_read_as_an_editor_on_windows_has_saved_it(encoding: str, tmp_path: Path) -> None:
     path = tmp_path / "election.py"
     text = (ROOT / "raft_threads" / "election.py").read_text(encoding="utf-8")
-    path.write_text(text, encoding=encoding)
+    path.write_bytes(text.replace("\n", "\r\n").encode(encoding))
     assert read_source(path) == text
 
 
 def test_another_encoding_is_one_line_that_says_what_to_do(say: Say) -> None:
     path = copy_for(RULE)
-    path.write_text(path.read_text(), encoding="utf-32")
+    path.write_text(path.read_text(encoding="utf-8"), encoding="utf-32")
     assert complaint(say, "check", "copy").endswith("election.py is in an unknown encoding; save it as UTF-8\n")
 
 
@@ -247,7 +248,7 @@ def test_an_exercise_has_its_former_name_too(name: str, say: Say) -> None:
 def copy_of_then(name: str, module: str, text: str) -> None:
     """Write those files of an earlier release's copy that `check` reads."""
     (Path("copy") / "raft_threads").mkdir(parents=True)
-    (Path("copy") / "exercise.json").write_text(f'{{"exercise": "{name}", "project": "/its/project"}}')
+    (Path("copy") / "exercise.json").write_text(f'{{"exercise": "{name}", "project": "/its/project"}}', "utf-8")
     (Path("copy") / "raft_threads" / f"{module}.py").write_text(text, encoding="utf-8")
 
 
@@ -274,7 +275,7 @@ def test_what_was_not_written_in_a_copy_of_then_is_still_to_be_written(say: Say)
 @pytest.mark.usefixtures("say")
 def test_a_module_is_written_function_by_function(monkeypatch: pytest.MonkeyPatch) -> None:
     left = [name for name in EXERCISES["sessions"].functions if name != "remembered_reply"]
-    copy_for("sessions").write_text(emptied((ROOT / EXERCISES["sessions"].path).read_text(), left))
+    copy_for("sessions").write_text(emptied((ROOT / EXERCISES["sessions"].path).read_text("utf-8"), left), "utf-8")
     monkeypatch.setattr(run_tests, "stages_of", lambda *written: stages_of(*written)[:1])
     passed, said = checked("sessions")
     assert not passed
@@ -336,18 +337,19 @@ def complaint(say: Say, *arguments: object) -> str:
 
 def test_a_file_that_cannot_be_loaded_is_not_green(say: Say) -> None:
     path = copy_for(RULE)
-    text = path.read_text()
+    text = path.read_text(encoding="utf-8")
     path.write_text(
-        f"import nothing_like_it\n{text.replace(EMPTY, RIGHT)}".replace("from __future__", "# from __future__")
+        f"import nothing_like_it\n{text.replace(EMPTY, RIGHT)}".replace("from __future__", "# from __future__"),
+        encoding="utf-8",
     )
     outcome = run(sys.executable, Path("copy").absolute(), ["tests/paper"])
     assert not outcome.green and outcome.summary.endswith("No module named 'nothing_like_it'")
-    path.write_text(text.replace(EMPTY, "    return (\n"))
+    path.write_text(text.replace(EMPTY, "    return (\n"), encoding="utf-8")
     assert "election.py, line " in complaint(say, "check", "copy")
 
 
 def test_nothing_is_written_into_a_directory_with_something_in_it(say: Say, tmp_path: Path) -> None:
-    Path("mine").write_text("mine")
+    Path("mine").write_text("mine", encoding="utf-8")
     for directory in (".", "mine"):
         assert "not empty" in complaint(say, RULE, directory)
     assert [path.name for path in tmp_path.iterdir()] == ["mine"]
@@ -374,12 +376,12 @@ def test_an_exercise_or_a_copy_that_is_not_there_is_one_line(say: Say, monkeypat
     assert "there is no rule paxos" in complaint(say, "paxos", "a")
     assert "F2.Leaders.1 is no exercise" in complaint(say, "F2.Leaders.1", "a")
     for content in ("", "[]", "{}"):
-        Path("exercise.json").write_text(content)
+        Path("exercise.json").write_text(content, encoding="utf-8")
         assert "not a scratch copy" in complaint(say, "check", ".")
     copy_for(RULE)
     line = complaint(say, "check", "copy", "F2.Leaders.4")
     assert line.endswith(f"copy is a copy for {RULE}, not for F2.Leaders.4\n")
-    Path("exercise.json").write_text('{"exercise": "F2.Leaders.4", "project": "/the/project"}')
+    Path("exercise.json").write_text('{"exercise": "F2.Leaders.4", "project": "/the/project"}', encoding="utf-8")
     monkeypatch.setattr(scratch_copy, "PROJECT", Path.cwd())
     assert "start the run_demo.py in /the/project" in complaint(say, "check", ".")
 
@@ -388,7 +390,7 @@ def test_without_pytest_two_commands_install_it(tmp_path: Path, monkeypatch: pyt
     """Unless the project's .venv has it. pytest alone is not enough."""
     monkeypatch.setattr(importlib.util, "find_spec", lambda name: None if name == "pytest_timeout" else name)
     monkeypatch.setattr(find_pytest, "PROJECT", tmp_path)
-    with pytest.raises(find_pytest.PytestMissing, match=re.escape(f"in {tmp_path}, run:\n   python3 -m venv .venv\n")):
+    with pytest.raises(find_pytest.PytestMissing, match=re.escape(f"in {tmp_path}, run:\n   {PYTHON} -m venv .venv\n")):
         find_pytest.python_with_pytest()
     python = tmp_path / find_pytest.PYTHON_IN_VENV
     python.parent.mkdir(parents=True)
@@ -406,6 +408,6 @@ def test_each_command_on_the_page_does_what_it_is_there_for(
     assert [each.split()[2] for each in commands] == ["--list", RULE, "check", "threads", "check"]
     done = [say(*(word.replace("/tmp", str(tmp_path)) for word in each.split())) for each in commands]
     assert [each.code for each in done] == [0, 0, 0, 0, 1]  # the threads are not written yet
-    theirs = quote(str(ROOT / "raft_threads" / "election.py"))
-    mine = quote(str(tmp_path / "up-to-date" / "raft_threads" / "election.py"))
-    assert f"diff {mine} {theirs}" in done[2].out
+    theirs = quoted(ROOT / "raft_threads" / "election.py")
+    mine = quoted(tmp_path / "up-to-date" / "raft_threads" / "election.py")
+    assert f"{DIFF} {mine} {theirs}" in done[2].out

@@ -296,9 +296,9 @@ def test_the_progress_line_says_which_of_the_bounds_the_search_is_at(say, monkey
     ],
 )
 def test_what_cannot_be_explored_is_told_at_once(say, arguments, says):
-    Path("mine.py").write_text("mine")
+    Path("mine.py").write_text("mine", encoding="utf-8")
     said = say(f"run_demo.py explore {arguments}")
-    assert (said.code, said.out) == (2, "") and says in said.err and Path("mine.py").read_text() == "mine"
+    assert (said.code, said.out) == (2, "") and says in said.err and Path("mine.py").read_text("utf-8") == "mine"
 
 
 def test_each_rule_that_it_takes_replaces_only_functions_that_the_search_calls(say):

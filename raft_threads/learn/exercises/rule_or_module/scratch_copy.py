@@ -46,7 +46,7 @@ def fill(directory: Path, exercise: Exercise) -> None:
         elif (PROJECT / part).exists():
             shutil.copy2(PROJECT / part, directory / part)
     text = (PROJECT / exercise.path).read_text(encoding="utf-8")
-    (directory / exercise.path).write_text(emptied(text, exercise.functions), encoding="utf-8")
+    (directory / exercise.path).write_bytes(emptied(text, exercise.functions).encode())  # LF, also on Windows
     note = {"exercise": exercise.name, "functions": exercise.functions, "project": str(PROJECT)}
     (directory / NOTE).write_text(json.dumps(note) + "\n", encoding="utf-8")
 
