@@ -13,6 +13,7 @@ from typing import Callable
 import pytest
 from doubles import Background, agree
 from raw_sockets import PATIENCE, Listening, RawServer, free_addresses, line, refuse_all
+from systems import CLOCK_TICK, CONNECTION_REFUSED
 
 from raft_threads.log import LogEntry
 from raft_threads.messages import AppendEntries, AppendEntriesReply, Reply, Request, RequestVote, RequestVoteReply
@@ -110,7 +111,7 @@ def test_a_peer_that_welcomes_us_and_then_never_answers_costs_about_the_timeout(
             began = time.monotonic()
             with pytest.raises(PeerDidNotAnswer):
                 transport.call("n2", vote(1), 0.1)
-            assert 0.09 < time.monotonic() - began < 5
+            assert 0.09 - CLOCK_TICK < time.monotonic() - began < 5
         assert peer.accepted == 2, "the answer might still come: that connection is of no use any more"
 
 
@@ -269,7 +270,7 @@ def test_the_timeout_is_for_all_addresses_of_a_name(monkeypatch: pytest.MonkeyPa
             connect(Hello("raft"), None, Address("n1.example", 3300), 3.0).close()
         assert server.accepted == 3
         places[:] = [refusing, refusing]
-        with pytest.raises(CannotConnect, match="Connection refused"):
+        with pytest.raises(CannotConnect, match=CONNECTION_REFUSED):
             Connection(Address("n1.example", 3300), PATIENCE)
 
 
@@ -333,7 +334,7 @@ def test_a_peer_that_we_cannot_connect_to_costs_little_time(monkeypatch: pytest.
         for timeout, reason in ((60.0, "timed out"), (0.05, "Invalid argument")):
             with pytest.raises(PeerDidNotAnswer, match=reason):
                 n1.call("n2", vote(1), timeout)
-    assert waited[0] <= 0.5 and waited[1] <= 0.05
+    assert waited[0] <= 0.5 and waited[1] <= 0.05 + CLOCK_TICK
 
 
 # The end

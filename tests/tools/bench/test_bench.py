@@ -8,13 +8,15 @@ import os
 import signal
 import subprocess
 import sys
+import time
 from array import array
 from collections.abc import Iterator
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
-from processes import environment, run
+from processes import environment, run, run_code
+from systems import CONNECTION_REFUSED, IS_WINDOWS, needs_fork, windows_lacks
 
 from raft_threads.__main__ import main
 from raft_threads.learn.bench import command, pysyncobj_peer, rounds
@@ -64,8 +66,9 @@ def our_round(rate: float, p50: float = 0.001) -> Round:
 def test_each_synchronous_client_has_a_session_and_one_command_under_way(
     server: KeyValueServer, addresses: dict[str, Address], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """§8: the load is what clients do. Its clock moves with each look, so a busy machine completes commands, too."""
+    """§8: the load is what clients do. Its clocks move with each look, so a busy machine completes commands, too."""
     monkeypatch.setattr("time.perf_counter", itertools.count(1.0, 0.0005).__next__)
+    monkeypatch.setattr("time.process_time", itertools.count(1.0, 0.0005).__next__)
     assert run_load(lambda: OurClient(addresses["n1"], CLUSTER, "", reads=True), 2, 0.05, {}).operations > 0
     before = server.node.log_entries()
     assert {entry.kind for entry in before} == {"noop", "register"}, "reads write nothing"
@@ -86,7 +89,7 @@ def test_a_load_without_a_leader_fails_with_the_answer(tmp_path: Path, addresses
     def load() -> None:
         run_load(lambda: OurClient(addresses["n1"], CLUSTER, ""), 1, 0.05, {})
 
-    with pytest.raises(BenchFailed, match="refused"):
+    with pytest.raises(BenchFailed, match=CONNECTION_REFUSED):
         load()
     server = KeyValueServer("n1", addresses, tmp_path / "n1", cluster=CLUSTER)
     server.start()
@@ -122,6 +125,7 @@ def test_an_answer_of_etcd_is_whole_when_its_body_is_as_long_as_its_header_says(
         client.is_whole(b"HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\n\r\n")
 
 
+@needs_fork
 def test_no_process_of_the_floor_survives_when_its_parent_is_killed() -> None:
     """They read the end of their connections. A pipe that all of them hold is closed once they have ended."""
     code = """
@@ -138,19 +142,27 @@ with answering() as follower, answering(None, follower):
 
 
 def test_a_round_tells_the_middle_the_slowest_in_a_hundred_and_the_slowest() -> None:
-    measured = measure(lambda: array("d", [0.2, *[0.001] * 98, 0.1]), {"load": os.getpid()})
+    def load() -> array[float]:
+        began = time.process_time()
+        while time.process_time() == began:  # on Windows, that clock advances only 64 times a second
+            pass
+        return array("d", [0.2, *[0.001] * 98, 0.1])
+
+    measured = measure(load, {"load": os.getpid()})
     assert (measured.p50, measured.p99, measured.longest) == (0.001, 0.2, 0.2)
     assert measured.rate == 100 / measured.seconds and measured.cpu["load"] > 0
     with pytest.raises(BenchFailed):
         measure(lambda: array("d"), {})
 
 
+@windows_lacks("/proc")
 def test_what_the_host_takes_away_counts_as_used_by_others(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A core that a virtual machine did not get was busy for another one. Idle time does not count."""
     monkeypatch.setattr(rounds, "PROC", tmp_path)
     busy = []
     for ours, idle, stolen in ((100, 1000, 10), (250, 1120, 40)):
-        (tmp_path / "stat").write_text(f"cpu  {ours} 0 0 {idle} 0 0 0 {stolen} 0 0\ncpu0 1 0 0 0 0 0 0 0 0 0\n")
+        stat = f"cpu  {ours} 0 0 {idle} 0 0 0 {stolen} 0 0\ncpu0 1 0 0 0 0 0 0 0 0 0\n"
+        (tmp_path / "stat").write_text(stat, encoding="utf-8")
         busy.append(rounds.busy_seconds() * os.sysconf("SC_CLK_TCK"))
     assert busy == pytest.approx([110, 290])
 
@@ -195,10 +207,24 @@ def test_it_measures_real_processes_and_writes_down_every_round(tmp_path: Path) 
     assert done.returncode == 0, done.stderr
     assert "an fsync" in done.stdout and "get 10 B, 64 clients" in done.stdout
     assert "1 of 1 parts" in done.stderr
-    found = json.loads(written.read_text())
+    found = json.loads(written.read_text(encoding="utf-8"))
     assert found["works"]["get 10 B, 64 clients"][0]["rate"] > 0
     assert found["floor"][0].keys() == {"fsync", "round_trip", "chain"}
     assert list(data.iterdir()) == []
+
+
+def test_by_default_the_floor_is_measured_unless_the_system_cannot_fork() -> None:
+    program = """
+from raft_threads.__main__ import main
+from raft_threads.learn.bench import command, floor
+command.REPEATED.clear()
+command.ONCE.clear()
+floor.TIMES = 1
+raise SystemExit(main(["bench", "--rounds", "1"]))
+"""
+    done = run_code(program)
+    assert done.returncode == 0, done.stderr
+    assert ("an fsync" in done.stdout) == (not IS_WINDOWS)
 
 
 def test_a_peer_that_is_not_installed_is_named_with_how_to_install_it(

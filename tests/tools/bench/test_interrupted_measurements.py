@@ -11,6 +11,9 @@ from pathlib import Path
 import pytest
 from processes import ROOT, command_line, environment, heed_ctrl_c, wait_until
 from raw_sockets import PATIENCE
+from systems import needs_signals
+
+pytestmark = needs_signals
 
 
 def processes() -> list[tuple[str, ...]]:
@@ -21,8 +24,8 @@ def processes() -> list[tuple[str, ...]]:
     found: list[tuple[str, ...]] = []
     for process in Path("/proc").glob("[0-9]*"):
         with suppress(OSError):  # it has ended since
-            state, parent = (process / "stat").read_text().rpartition(")")[2].split()[:2]
-            command = (process / "cmdline").read_text(errors="replace").replace("\0", " ")
+            state, parent = (process / "stat").read_text(encoding="utf-8").rpartition(")")[2].split()[:2]
+            command = (process / "cmdline").read_text(errors="replace", encoding="utf-8").replace("\0", " ")
             found.append((process.name, parent, state, command))
     return found
 

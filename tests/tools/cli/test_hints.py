@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 import pytest
 from pages import ROOT
+from systems import needs_a_posix_shell
 
 from raft_threads.cli import hints
 
@@ -54,7 +55,6 @@ SUGGESTED = re.compile(
     r"\s+(?!\[)(.+?)(?= {3}| names |\. |\.?$)",
     re.MULTILINE,
 )
-in_a_posix_shell = pytest.mark.skipif(sys.platform == "win32", reason="test_other_systems.py has Windows' commands")
 
 
 class Place(NamedTuple):
@@ -81,7 +81,7 @@ def place_in(folder: Path, start: str, **variables: str) -> Place:
     """Put the files that our commands read into `folder`."""
     shutil.copy(ROOT / "tests/tools/your_raft/printed/vote-forgotten/all.jsonl", folder / "wrong.jsonl")
     shutil.copy(ROOT / "docs/my_raft.py", folder / "raft.py")
-    (folder / "history.jsonl").write_text("".join(f"{json.dumps(line)}\n" for line in HISTORY))
+    (folder / "history.jsonl").write_text("".join(f"{json.dumps(line)}\n" for line in HISTORY), encoding="utf-8")
     environment = {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}
     return Place(folder, {**environment, "COLUMNS": "300", "BROWSER": "true", **variables}, start)
 
@@ -113,7 +113,7 @@ def missing_pages(text: str, folder: Path) -> list[str]:
     return [name for name in re.findall(r"[^\s(]*/[\w.-]+\.md", text) if not (folder / name).exists()]
 
 
-@in_a_posix_shell
+@needs_a_posix_shell
 def test_once_installed_a_suggested_command_starts_this_python(installed: Place, said: dict[str, str]) -> None:
     found = {arguments: start for text in said.values() for start, arguments in suggestions_in(text)}
     assert {"break F2.Leaders.4", "exercise check my", "exercise raft my", "rule F2.Leaders.4"} <= set(found)
@@ -139,7 +139,7 @@ def test_once_installed_what_needs_a_checkout_says_so(said: dict[str, str], comm
     assert "needs a checkout" in " ".join(said[command].split())
 
 
-@in_a_posix_shell
+@needs_a_posix_shell
 def test_a_hint_in_a_checkout_works_from_any_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(ROOT)
     assert hints.hint("lab", "trace", Path("my run")) == "python3 run_demo.py lab trace 'my run'"
@@ -150,7 +150,7 @@ def test_a_hint_in_a_checkout_works_from_any_directory(tmp_path: Path, monkeypat
     assert Path(hints.page("lab.md")).is_file()
 
 
-@in_a_posix_shell
+@needs_a_posix_shell
 def test_raft_threads_is_suggested_only_if_the_shell_finds_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (tmp_path / "raft-threads").touch(0o755)
     monkeypatch.setattr(hints, "is_project", lambda: False)
@@ -180,7 +180,7 @@ def test_no_text_spells_out_how_we_are_started() -> None:
     assert found == []
 
 
-@in_a_posix_shell
+@needs_a_posix_shell
 @pytest.mark.soak
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("how", ["checkout", "wheel on the PATH", "wheel"])
@@ -232,7 +232,7 @@ def test_a_saved_page_names_the_installed_program_without_a_path(monkeypatch: py
 
 def test_the_source_distribution_has_what_its_readme_begins_with() -> None:
     """The demo, and the tests with all files that they read."""
-    lines = (ROOT / "MANIFEST.in").read_text().split()
+    lines = (ROOT / "MANIFEST.in").read_text(encoding="utf-8").split()
     assert {"run_demo.py", "docs", "tests", ".ci/run", ".vscode/launch.json"} <= set(lines)
     folders = {path.parent.relative_to(ROOT).as_posix() for path in (ROOT / "docs").rglob("*.md")}
-    assert all(f"= {folder}/*.md" in (ROOT / "setup.cfg").read_text() for folder in folders)
+    assert all(f"= {folder}/*.md" in (ROOT / "setup.cfg").read_text(encoding="utf-8") for folder in folders)
