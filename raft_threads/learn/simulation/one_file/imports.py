@@ -126,11 +126,13 @@ class _Importer:
             module = new_module(known_as, {**names, "__package__": package})
             self._modules[known_as] = sys.modules[known_as] = module  # dataclasses look for it there
             if name == "beside.logging":
-                vars(module).update(__path__=[os.path.dirname(path)], open=_open_log, __getattr__=self._part_of_logging)
+                vars(module).update(__path__=[os.path.dirname(path)], open=_open_log)
             if package == "logging":
                 exec(SourceFileLoader(name, path).get_code(name) or "", vars(module))
             elif not os.path.isdir(path):
                 exec(self._program.code_of(path), vars(module))
+            if name == "beside.logging":  # only now, since Python 3.15's `logging` defines one, too
+                vars(module)["__getattr__"] = self._part_of_logging
             sys.modules[known_as] = _OfTheRunningServer(known_as)
         return self._modules[known_as]  # type: ignore[no-any-return]
 
