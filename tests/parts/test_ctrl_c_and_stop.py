@@ -107,6 +107,7 @@ def test_after_ctrl_c_while_the_threads_of_a_new_server_start_they_end_and_the_l
 
     with Bench() as bench:
         bench.lead()
+        bench.transport.answer = votes_only  # or n4 might catch up before the change is given up
         with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
             patch.setattr(threading.Thread, "start", start_and_interrupt)
             bench.node.change_members(tuple(Member(f"n{number}") for number in (1, 2, 3, 4)), PATIENCE)
