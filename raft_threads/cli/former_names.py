@@ -11,6 +11,7 @@ from functools import cached_property
 from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder
 from importlib.util import find_spec
+from types import FrameType
 from typing import Any, Callable, Optional, cast
 
 # A line for a folder holds for all that is in it.
@@ -306,7 +307,7 @@ def names_of(former: str) -> Callable[[str], Any]:
     """Return a `__getattr__` for the module that succeeds `former`: it finds what only `former` had."""
 
     def __getattr__(name: str) -> Any:
-        if name == "__all__":  # `import *` asks for it
+        if name == "__all__" and _is_import_star_of_a_program(sys._getframe(1)):
             moved = [key.rpartition(".")[2] for key in FORMER_CONTENTS if key.rpartition(".")[0] == former]
             return [each for each in (*vars(import_module(f"raft_threads.{former}")), *moved) if each[0].isalpha()]
         successor = FORMER_CONTENTS.get(f"{former}.{name}") or FORMER_NAMES.get(f"{former}.{name}")
@@ -317,6 +318,17 @@ def names_of(former: str) -> Callable[[str], Any]:
         return _resolve(successor.replace("*", name))
 
     return __getattr__
+
+
+def _is_import_star_of_a_program(frame: FrameType) -> bool:
+    """Return whether `frame` runs an `import *` outside of this package. Only that gets former names through `__all__`.
+
+    Inside, it would load the server in the middle of the paper's modules. And `help` would list all that they import.
+    """
+    from opcode import opname
+
+    is_import_star = opname[frame.f_code.co_code[frame.f_lasti]] in ("IMPORT_STAR", "CALL_INTRINSIC_1")  # since 3.12
+    return is_import_star and not frame.f_globals.get("__name__", "").startswith("raft_threads.")
 
 
 def _resolve(name: str) -> Any:
