@@ -23,7 +23,7 @@ from raft_threads.learn.your_raft.report_broken_rule import broken, sentence
 from raft_threads.learn.your_raft.report_what_was_tried import Tried
 from raft_threads.learn.your_raft.trace_from_states import ORIGIN, trace_of
 from raft_threads.learn.your_raft.verdicts import Verdict, first_wrong_run, verdicts
-from raft_threads.server.events.events import Event
+from raft_threads.server.events.events import Event, Restarted
 from raft_threads.server.events.trace import BadTrace, header_line, read_trace, record_line
 from raft_threads.server.system.garbage import freeze_survivors
 from raft_threads.server.system.streams import complaint_about, printable
@@ -159,6 +159,8 @@ def check_recorded(name: str) -> int:
             continue
         count += 1
         try:
+            if isinstance(record, Restarted) and _starts_as_a_new_server(record):
+                invariants.forget(record.server)  # raises unless the server has been removed
             invariants.observe(record)
         except InvariantViolation as violation:
             evidence = "".join(f"\n   {printable(line)}" for line in violation.evidence)
@@ -168,3 +170,8 @@ def check_recorded(name: str) -> int:
         return refuse(f"{name}: this trace has no events of servers")
     print(f"Nothing is wrong in this run: {count} events of {len(trace.header.servers)} servers.")
     return SOUND
+
+
+def _starts_as_a_new_server(start: Restarted) -> bool:
+    """Return whether a server starts on an empty disk, and waits to be added (§6). A trace has no record of a wipe."""
+    return not (start.state.term or start.state.last_log_index or start.start.configuration.servers)

@@ -30,11 +30,13 @@ from raft_threads.learn.demo.show import Show
 from raft_threads.learn.demo.stage import Stage
 from raft_threads.learn.demo.virtual_time import StillShow, StillStage
 from raft_threads.learn.diagrams.run import Run
+from raft_threads.learn.lab.settings import STORIES
+from raft_threads.learn.simulation.cluster import SimulatedCluster
 from raft_threads.learn.simulation.timings import PATIENT
 from raft_threads.messages import AppendEntriesReply
 from raft_threads.server.events.environment import Crashed, LinksCut, LinksHealed
 from raft_threads.server.events.events import EntriesDeleted, ReplySent
-from raft_threads.server.events.trace import read_trace
+from raft_threads.server.events.trace import TraceWriter, read_trace
 from raft_threads.server.system.signals import ALL_SIGNALS
 from raft_threads.timing import Timing
 
@@ -55,7 +57,7 @@ def play(scenario: str, servers: int = 0, seed: int = 1, real: bool = False) -> 
     return out.getvalue()
 
 
-# What each scenario prints at its end.
+# What a scenario prints at its end. One that has no line here must print a check that holds.
 LINES = {
     "story": r"ok  no server applied lost=1, which was never committed",
     "election": r"ok  server_\d leads and all others follow it",
@@ -73,17 +75,41 @@ LINES = {
 }
 
 
-@pytest.mark.parametrize("scenario", [name for name in LINES if not SCENARIOS[name].is_real])
-def test_each_scenario_plays_to_its_end_and_its_checks_hold(scenario: str) -> None:
+@pytest.mark.parametrize("scenario", STORIES)
+def test_each_scenario_plays_to_its_end_and_its_checks_hold_also_for_check_trace(say, scenario: str) -> None:
     """In virtual time, where a run is the same each time."""
-    assert re.search(LINES[scenario], play(scenario))
+    played = say(f"run_demo.py {scenario} --clock virtual --pace fast --trace run.trace")
+    assert played.code == 0 and re.search(LINES.get(scenario, "   ok  "), played.out), played.out
+    checked = say("run_demo.py check-trace run.trace")
+    assert checked.code == 0, checked.out
+
+
+@pytest.mark.parametrize("is_removed", [True, False])
+def test_check_trace_lets_only_a_removed_server_return_without_its_disk(say, is_removed: bool) -> None:
+    """§6."""
+    trace = io.StringIO()
+    cluster = SimulatedCluster(["n1", "n2", "n3"], checks=False)
+    cluster.stream.record = TraceWriter(trace, cluster.servers, {}).observe
+    with cluster:
+        cluster.put("x", "1", via=cluster.elect("n1"))
+        cluster.wait_until_applied_everywhere()
+        if is_removed:
+            cluster.remove("n3")
+        cluster.crash("n3")
+        cluster.wipe("n3")
+        cluster.restart("n3")
+        cluster.run_for(0.1)
+    Path("run.trace").write_text(trace.getvalue(), encoding="ascii")
+    code, out, _ = say("run_demo.py check-trace run.trace")
+    assert (code, "n3 still belongs to the cluster" in out) == ((0, False) if is_removed else (1, True)), out
 
 
 # The default suite plays the story, the shell and processes on real sockets in other tests.
 @pytest.mark.soak
-@pytest.mark.parametrize("scenario", LINES)
-def test_each_scenario_plays_on_real_sockets_too(scenario: str) -> None:
-    assert re.search(LINES[scenario], play(scenario, real=True))
+@pytest.mark.parametrize("scenario", SCENARIOS)
+def test_each_scenario_plays_on_real_sockets_too(scenario: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(sys, "stdin", io.StringIO("put x 1\n"))  # for the shell
+    assert re.search(LINES.get(scenario, "   ok  "), play(scenario, real=True))
 
 
 @pytest.mark.parametrize("scenario, servers", [("story", 4), ("split-vote", 5), ("election", 1)])
