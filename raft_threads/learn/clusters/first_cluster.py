@@ -11,9 +11,12 @@ from queue import SimpleQueue
 from subprocess import PIPE, Popen
 from tempfile import TemporaryDirectory
 from threading import Thread
-from typing import Any, Optional
+from typing import Any, Optional, TextIO
 
 from raft_threads.server.system.platforms import APART
+
+# What a server of the demo finds in its environment. Its input is our commands, so pdb must not read there.
+_IN_THE_DEMO = {"RAFT_THREADS_FIRST_CLUSTER": "1", "PYTHONBREAKPOINT": "0"}
 
 
 def main(server_class: Any, ports: Mapping[str, int]) -> None:
@@ -22,7 +25,7 @@ def main(server_class: Any, ports: Mapping[str, int]) -> None:
     try:
         if not arguments:
             program = os.path.abspath(inspect.getfile(server_class))
-            with TemporaryDirectory() as folder, FirstCluster(folder, sys.executable, program) as cluster:
+            with TemporaryDirectory() as folder, _LearnersCluster(folder, sys.executable, program) as cluster:
                 demo(cluster, list(ports), 1000)
         elif len(arguments) == 1 and arguments[0] in ports:
             serve(server_class, arguments[0], ports)
@@ -36,6 +39,7 @@ def main(server_class: Any, ports: Mapping[str, int]) -> None:
 
 def serve(server_class: Any, name: str, ports: Mapping[str, int]) -> None:
     """Run one server until its input ends."""
+    answers = _keep_output_for_answers() if _IN_THE_DEMO.items() <= os.environ.items() else sys.stdout
     try:
         server = server_class(name)
     except OSError as error:
@@ -43,16 +47,25 @@ def serve(server_class: Any, name: str, ports: Mapping[str, int]) -> None:
         sys.exit(f"{name} needs {what}: {error.strerror}")
     except (ValueError, TypeError, LookupError) as error:
         sys.exit(f"{name}.raft is damaged: {error}. For a new cluster, start all servers in an empty folder.")
-    print(f"{name} listens on port {ports[name]}, and writes to the file {name}.raft.", flush=True)
+    print(f"{name} listens on port {ports[name]}, and writes to the file {name}.raft.", file=answers, flush=True)
     if sys.stdin.isatty():
         print("Each line that you type is a command to replicate. `log` shows the log instead.")
     lines: SimpleQueue[str] = SimpleQueue()
-    Thread(target=answer, args=[server, lines], daemon=True).start()
+    Thread(target=answer, args=[server, lines, answers], daemon=True).start()
     for line in open(0, encoding="utf-8", errors="replace"):
         lines.put(line.strip())
 
 
-def answer(server: Any, lines: SimpleQueue[str]) -> None:
+def _keep_output_for_answers() -> TextIO:
+    """Return standard output. Send all other output to standard error, or the demo would take it for an answer."""
+    answers = open(os.dup(1), "w", encoding="utf-8")
+    os.dup2(2, 1)
+    sys.stdout.flush()
+    sys.stdout = sys.stderr
+    return answers
+
+
+def answer(server: Any, lines: SimpleQueue[str], out: Optional[TextIO] = None) -> None:
     """Answer each line. A command may wait for a majority forever, so it gets a thread, and `log` still works."""
     putting: Optional[Thread] = None
     while True:
@@ -61,24 +74,26 @@ def answer(server: Any, lines: SimpleQueue[str]) -> None:
             with server.changed:
                 entries = server.state.log.all_entries()
             # Without the lock: while a slow terminal took all this, the server would send no heartbeats.
-            print(" ".join(f"{entry.term}:{entry.command.decode()}" for entry in entries), flush=True)
+            print(" ".join(f"{entry.term}:{entry.command.decode()}" for entry in entries), file=out, flush=True)
         else:
-            putting = Thread(target=_put, args=[server, line, putting], daemon=True)
+            putting = Thread(target=_put, args=[server, line, putting, out], daemon=True)
             putting.start()
             putting.join(1)  # so `log` overtakes only a command that is stuck
 
 
-def _put(server: Any, command: str, earlier: Optional[Thread]) -> None:
+def _put(server: Any, command: str, earlier: Optional[Thread], out: Optional[TextIO]) -> None:
     if earlier is not None:
         earlier.join()  # commands and their answers keep their order
     is_committed = server.put(command)
     leader = server.state.leader_id
     why = f"{leader} leads" if leader else "this server knows of no leader"
-    print("committed" if is_committed else f"not known to be committed: {why}", flush=True)
+    print("committed" if is_committed else f"not known to be committed: {why}", file=out, flush=True)
 
 
 class FirstCluster:
     """Servers as processes. `program NAME` starts one in `folder`. Their input and output are pipes to this process."""
+
+    _more_environment: Mapping[str, str] = {}
 
     def __init__(self, folder: str, *program: str) -> None:
         self.folder = folder
@@ -95,7 +110,8 @@ class FirstCluster:
     def start(self, name: str) -> str:
         """Start a server, and return its first line. In a session of its own, it does not get our Ctrl-C."""
         command = [*self.program, name]
-        self.running[name] = Popen(command, cwd=self.folder, stdin=PIPE, stdout=PIPE, encoding="utf-8", **APART)
+        how: Any = {"cwd": self.folder, "env": {**os.environ, **self._more_environment}, **APART}
+        self.running[name] = Popen(command, stdin=PIPE, stdout=PIPE, encoding="utf-8", errors="replace", **how)
         return self._next_line_of(name)
 
     def kill(self, name: str) -> None:
@@ -122,6 +138,19 @@ class FirstCluster:
                 if self.tell(name, command) == "committed":
                     return name
             time.sleep(0.01)
+
+
+class _LearnersCluster(FirstCluster):
+    """Servers whose file may print what it likes, even before the server starts."""
+
+    _more_environment = _IN_THE_DEMO
+
+    def start(self, name: str) -> str:
+        line = super().start(name)
+        while f"{name} listens on port" not in line:
+            print(line, file=sys.stderr)
+            line = self._next_line_of(name)
+        return line
 
 
 def demo(cluster: FirstCluster, names: list[str], commands: int) -> None:

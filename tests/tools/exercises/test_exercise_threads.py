@@ -45,9 +45,35 @@ def test_a_mistake_is_shown_with_its_rule(server, say):
     assert code == 1 and "T5, wait in a loop" in out and "simulate --server" in out
 
 
-@pytest.mark.soak
-def test_the_learners_file_runs_as_three_real_processes(server, say):
+@pytest.mark.parametrize("leave", ["exit()", "os._exit(0)"])
+@pytest.mark.parametrize("method", ["__init__", *command.DOCSTRINGS])
+def test_a_method_that_ends_the_program_does_not_pass(server, say, monkeypatch, method, leave):
+    monkeypatch.setattr(command, "SEEDS", range(1))
+    solve(server, say)
+    text = re.sub(rf"(    def {method}\(.*\n)", rf"\1        {leave}\n", server.read_text(encoding="utf-8"))
+    server.write_text(text, encoding="utf-8")
+    assert say("run_demo.py", "exercise", "check", server.parent).code in (1, 2)
+
+
+PRINTS = """
+import logging
+logging.basicConfig(stream=sys.stdout, level=logging.INFO)
+print("loading", flush=True)
+print("no end of line", end="")
+
+class Server("""
+
+
+@pytest.mark.parametrize("commands", [10, pytest.param(1000, marks=pytest.mark.soak)])
+def test_the_learners_file_runs_as_three_real_processes_whatever_it_prints(server, say, commands):
     ports = dict(zip(("n1", "n2", "n3"), free_ports(3)))
     solve(server, say, '{"n1": 3501, "n2": 3502, "n3": 3503}', str(ports))
+    text = server.read_text(encoding="utf-8").replace("class Server(", PRINTS)
+    debugging = 'print("committed", kind); logging.info("logged"); breakpoint(); return reply'
+    shorter = (
+        f"demo = first_cluster.demo; first_cluster.demo = lambda *how: demo(*how[:2], {commands}); first_cluster.main"
+    )
+    server.write_text(text.replace("return reply", debugging).replace("first_cluster.main", shorter), encoding="utf-8")
     ended = subprocess.run([sys.executable, server], capture_output=True, text=True, cwd=server.parent)
     assert f"n1 listens on port {ports['n1']}" in ended.stdout and "The three logs are equal" in ended.stdout
+    assert all(each in ended.stderr for each in ("loading", "committed RequestVote", "logged"))
