@@ -6,6 +6,7 @@ To rename a module or a folder, add a line to FORMER_NAMES. Nothing is loaded un
 from __future__ import annotations
 
 import sys
+from collections.abc import Sequence
 from contextlib import nullcontext  # it also stands for what once rewrote the streams
 from functools import cached_property
 from importlib import import_module
@@ -218,6 +219,8 @@ FORMER_CONTENTS = {
     "first_server.HEARTBEAT_INTERVAL": "first_server.TIMING.heartbeat_interval",
     "garbage.spare_what_lives_long": "server.system.garbage.freeze_survivors",
     "learn.exercises.rule_or_module.run_tests.INSTALL": "learn.rules.find_pytest.INSTALL",
+    "learn.exercises.rule_or_module.run_tests.failures_in": "cli.former_names.failures_in",
+    "learn.exercises.rule_or_module.pytest_plugin.defines": "cli.former_names.defines",
     "learn.site.pages.READING": "cli.former_names.READING",
     "learn.your_raft.check_raft.cluster.SERVICES_OF_MAELSTROM": (
         "learn.your_raft.check_raft.protocol.SERVICES_OF_MAELSTROM"
@@ -296,6 +299,25 @@ def write(write_as_it_is: Callable[[str], int], text: str) -> int:
 def _leaving_is_no_failure(left: type[Exception]) -> nullcontext[None]:
     """Do nothing: a node no longer logs a failure when the user leaves the debugger."""
     return nullcontext()
+
+
+def failures_in(lines: Sequence[str]) -> dict[str, str]:
+    """Return the failed tests in pytest's output, each with its line that failed and pytest's reason."""
+    import re
+
+    sources = dict(re.findall(r"^\S+:\d+: in (test_\w+)\n +(.*\n)", "\n".join(lines), re.MULTILINE))
+    found = (re.match(r"(?:FAILED|ERROR) ([^ \[]+)(?:\[.*?\])?(?: - (.*))?$", line) for line in lines)
+    return {match[1]: sources.get(match[1].rpartition("::")[2], "") + (match[2] or "") for match in found if match}
+
+
+def defines(node: Any) -> bool:
+    """Return whether a statement imports, or defines a function, a class or a constant."""
+    import ast
+
+    if isinstance(node, ast.Assign):
+        calls = any(isinstance(each, ast.Call) for each in ast.walk(node))
+        return not calls and all(isinstance(target, ast.Name) for target in node.targets)
+    return isinstance(node, (ast.Import, ast.ImportFrom, ast.FunctionDef, ast.ClassDef))
 
 
 def run_parsed(argv: list[str], program: str) -> int:

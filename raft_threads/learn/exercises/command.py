@@ -25,7 +25,7 @@ from raft_threads.learn.exercises.rule_or_module.scratch_copy import exercise_in
 from raft_threads.learn.exercises.section_5 import command as section_5
 from raft_threads.learn.exercises.threads import command as threads
 from raft_threads.server.system.platforms import COMPARE, to_type
-from raft_threads.server.system.streams import complaint_about
+from raft_threads.server.system.streams import complaint_about, run_and_flush
 
 DONE, NOT_YET, WRONG = 0, 1, 2
 CHECK, SOLUTION = "check", "solution"
@@ -56,6 +56,13 @@ def main(argv: Sequence[str]) -> int:
         return DONE
     if arguments.what is None or (arguments.what != CHECK and arguments.where is None):
         parser.error("name an exercise and a directory, like: exercise F2.Leaders.4 /tmp/commit; --list lists them")
+    if arguments.what == CHECK:  # other commands end with 0 if their reader leaves, as after `| head`
+        return run_and_flush(prog("exercise"), lambda: _perform(arguments, command), reader_has_gone=NOT_YET)
+    return _perform(arguments, command)
+
+
+def _perform(arguments: argparse.Namespace, command: Sequence[str]) -> int:
+    """Do what the `arguments` ask for, and return the exit code. `command` is what `run` runs."""
     try:
         exit_code = section_5.main(arguments.what, arguments.where, arguments.expected, command)
         if exit_code is None:

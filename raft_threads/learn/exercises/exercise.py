@@ -140,6 +140,11 @@ def emptied(text: str, names: Collection[str], stub: str = f'raise NotImplemente
 
 def missing_in(functions: Mapping[str, ast.FunctionDef], names: Collection[str]) -> list[str]:
     """Return which of the functions `names` are still empty, or are no longer there."""
-    empty = "raise NotImplementedError("
-    written = {name for name in functions if not ast.unparse(functions[name].body[-1]).startswith(empty)}
-    return [name for name in names if name not in written]
+    return [name for name in names if name not in functions or is_empty(functions[name])]
+
+
+def is_empty(function: ast.FunctionDef) -> bool:
+    """Return whether a function has nothing but its docstring, `...`, `pass` or the `raise` of `emptied`."""
+    texts = [each for each in function.body if isinstance(each, ast.Expr) and isinstance(each.value, ast.Constant)]
+    statements = [ast.unparse(each) for each in function.body if each not in texts]
+    return all(each == "pass" or each.startswith("raise NotImplementedError") for each in statements)

@@ -6,8 +6,11 @@ import ast
 import errno
 import importlib.util
 import io
+import os
 import re
+import shlex
 import shutil
+import stat
 import subprocess
 import sys
 from importlib import import_module
@@ -15,7 +18,8 @@ from pathlib import Path
 
 import pytest
 from commands_in_process import Say
-from systems import DIFF, PYTHON, quoted
+from systems import DIFF, PYTHON, quoted, windows_lacks
+from terminals import Terminal
 
 from raft_threads.learn.exercises import command
 from raft_threads.learn.exercises.exercise import (
@@ -38,6 +42,7 @@ from raft_threads.learn.site import cards
 ROOT = Path(__file__).resolve().parents[3]
 PAGE = (ROOT / "docs" / "exercises.md").read_text(encoding="utf-8")
 EXERCISES = all_exercises()
+LONG = (pytest.mark.soak, pytest.mark.timeout(600))
 RULE = "F2.RequestVote.2.2"
 EMPTY = '    raise NotImplementedError("to be written: is_at_least_as_up_to_date")\n'
 RIGHT = """    return (last_log_term, last_log_index) >= last(log)
@@ -117,7 +122,8 @@ setattr(_pytest.python.Function, "runtest", lambda self: None)
 def test_only_the_bodies_of_its_functions_are_missing(name: str) -> None:
     text, names = (ROOT / EXERCISES[name].path).read_text(encoding="utf-8"), EXERCISES[name].functions
     before, after = functions_in(text), functions_in(emptied(text, names))
-    assert before.keys() == after.keys() and missing_in(after, before) == [each for each in before if each in names]
+    assert before.keys() == after.keys() and {*missing_in(after, before)} == {*missing_in(before, before), *names}
+    assert missing_in(before, names) == []
     for each in before:
         assert ast.get_docstring(after[each]) == ast.get_docstring(before[each])
         assert ast.unparse(after[each].args) == ast.unparse(before[each].args)
@@ -178,6 +184,134 @@ def test_right_and_wrong_are_told_apart_whatever_else_is_in_the_copy(monkeypatch
     assert re.search(r"^1\. .*: RED, \d failed, .*\n      test_.*\n         assert .*\n         .*assert ", wrong)
     written = re.escape(quoted(f"--written={Path('copy').absolute()}"))
     assert re.search(rf" {written} -x tests/paper/test_\w+\.py::test_\w+\n$", wrong)
+
+
+# What a student adds to the top of a file while debugging, and the lines that use it in a function.
+AT_THE_TOP = """
+import functools, logging, sys, warnings
+from raft_threads.state import *
+logger = logging.getLogger(__name__)
+logger.propagate = False
+logger.addHandler(logging.StreamHandler(sys.stdout))
+CALLS: int = 0
+try:
+    from rich import print as show
+except ImportError:
+    show = print
+print("loaded: 0 passed, 1 failed")
+
+def counted():
+    global CALLS
+    CALLS += 1
+    return CALLS
+
+def traced(function):
+    @functools.wraps(function)
+    def call(*arguments, **named):
+        show("ERROR", function.__name__)
+        return function(*arguments, **named)
+    return call
+
+if __name__ == "__main__":
+    sys.exit("only my own experiments")
+"""
+DEBUGGING = "logger.warning('FAILED here'); warnings.warn('look'); show(1); assert counted() == CALLS"
+
+
+def with_debugging_lines(exercise) -> str:
+    """Return the exercise's file with our functions, as a student leaves them."""
+    tree = ast.parse(read_source(ROOT / exercise.path))
+    tree.body[2:2] = ast.parse(AT_THE_TOP).body  # behind the docstring and the import from `__future__`
+    text = ast.unparse(tree)
+    lines, functions = text.splitlines(keepends=True), functions_in(text)
+    for number, name in enumerate(reversed([name for name in functions if name in exercise.functions])):
+        function, docstring = functions[name], functions[name].body[0]
+        lines.insert(docstring.end_lineno, f"{' ' * docstring.col_offset}{DEBUGGING}\n")
+        if number % 2:
+            lines.insert(function.lineno - 1, f"{' ' * function.col_offset}@traced\n")
+    return "".join(lines)
+
+
+@pytest.mark.usefixtures("say")
+@pytest.mark.parametrize("name", [each if each == RULE else pytest.param(each, marks=LONG) for each in EXERCISES])
+def test_our_functions_are_green_with_debugging_lines_and_coloured_output(name: str, monkeypatch) -> None:
+    monkeypatch.setenv("FORCE_COLOR", "1")
+    copy_for(name).write_text(with_debugging_lines(EXERCISES[name]), encoding="utf-8")
+    passed, said = checked(name)
+    assert passed and re.fullmatch(r"(\d\. .*: green, \d+ passed\n)+", said), said
+
+
+@pytest.mark.soak
+@pytest.mark.usefixtures("say")
+@pytest.mark.parametrize("name", [name for name in EXERCISES if name not in MODULES])
+def test_a_function_that_only_prints_is_never_green(name: str) -> None:
+    exercise = EXERCISES[name]
+    copy_for(name).write_text(emptied(read_source(ROOT / exercise.path), exercise.functions, "print()"), "utf-8")
+    passed, said = checked(name)
+    assert not passed and ": RED, " in said, said
+
+
+def said_of(body: str, monkeypatch: pytest.MonkeyPatch, *edit: str) -> tuple[bool, str]:
+    """Return what the first stage says of RULE's function with this body."""
+    path = copy_for(RULE)
+    path.write_text(read_source(path).replace(EMPTY, body).replace(*edit or ("", "")), encoding="utf-8")
+    monkeypatch.setattr(run_tests, "stages_of", lambda *written: stages_of(*written)[:1])
+    return checked(RULE)
+
+
+@pytest.mark.usefixtures("say")
+@pytest.mark.parametrize(
+    "edit",
+    [
+        ("def is_at_least", "traced = lambda rule: lambda *these: rule(*these)\n@traced\ndef is_at_least"),
+        ("last_log_term: int) ->", "last_log_term: int, verbose: bool = False) ->"),
+        ("last(log)\n", f"last(log)\n{EMPTY}"),
+    ],
+    ids=["a decorator", "another argument", "the raise below the return"],
+)
+def test_what_python_would_run_correctly_is_green(edit: tuple[str, str], monkeypatch: pytest.MonkeyPatch) -> None:
+    passed, said = said_of(RIGHT, monkeypatch, *edit)
+    assert passed, said
+
+
+@pytest.mark.usefixtures("say")
+@pytest.mark.parametrize(
+    ("body", "says"),
+    [
+        (f"    print(log)\n{EMPTY}", "That line must go."),
+        ("    exit()\n", "SystemExit"),
+        ("    __import__('os')._exit(0)\n", "it has ended early"),
+        ("    __import__('pytest').exit('done', 0)\n", "only 0 of "),
+        ("    return True\nexit()\n", "in `exit()`, SystemExit"),
+    ],
+)
+def test_a_function_that_ends_in_another_way_is_red(body: str, says: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    passed, said = said_of(body, monkeypatch)
+    assert not passed and ": RED, " in said and says in said, said
+
+
+@pytest.mark.parametrize("stop", ["breakpoint()", pytest.param("import pdb; pdb.set_trace()", marks=pytest.mark.soak)])
+def test_at_a_breakpoint_check_ends_at_once_with_a_command_that_gives_a_prompt(tmp_path: Path, stop: str) -> None:
+    make_scratch(EXERCISES[RULE], tmp_path)
+    path = tmp_path / EXERCISES[RULE].path
+    path.write_text(read_source(path).replace(EMPTY, f"    {stop}\n{RIGHT}"), encoding="utf-8")
+    with Terminal([sys.executable, "run_demo.py", "exercise", "check", str(tmp_path)]) as terminal:
+        terminal.read_until("stopped at a breakpoint")
+        assert terminal.end() == 1
+    with Terminal(shlex.split(terminal.text.splitlines()[-1])) as terminal:
+        assert f"{path.resolve()}(" in terminal.prompt()
+        assert terminal.ask("p type(log).__name__") == "'Log'\n"
+
+
+@windows_lacks("a way to find a closed pipe without writing to it")
+def test_unfinished_work_does_not_pass_because_the_reader_of_the_verdict_has_left(tmp_path: Path) -> None:
+    """As in `exercise check DIR | head -0`."""
+    make_scratch(EXERCISES[RULE], tmp_path)
+    reading, writing = os.pipe()
+    os.close(reading)
+    with open(writing, "wb") as pipe:
+        ended = subprocess.run([sys.executable, ROOT / "run_demo.py", "exercise", "check", tmp_path], stdout=pipe)
+    assert ended.returncode == 1
 
 
 @pytest.mark.usefixtures("say")
@@ -289,17 +423,6 @@ def test_each_function_of_a_module_can_be_replaced(name: str) -> None:
     assert all(function_in(module, each).__code__ for each in EXERCISES[name].functions)
 
 
-@pytest.mark.soak
-@pytest.mark.timeout(600)
-@pytest.mark.usefixtures("say")
-@pytest.mark.parametrize("name", MODULES)
-def test_with_the_projects_own_functions_all_stages_are_green(name: str) -> None:
-    """Each function is replaced by itself, and none of the tests depends on where it is."""
-    shutil.copy(ROOT / EXERCISES[name].path, copy_for(name))
-    passed, said = checked(name)
-    assert passed, said
-
-
 def raises_in(exercise) -> list[ast.Raise]:
     functions = functions_in(read_source(ROOT / exercise.path))
     return [node for name in exercise.functions for node in ast.walk(functions[name]) if isinstance(node, ast.Raise)]
@@ -370,6 +493,26 @@ def test_a_full_disk_is_one_line_and_leaves_no_half_of_a_copy(say: Say, monkeypa
             line = complaint(say, RULE, "copy")
         assert line.endswith("cannot copy the project to copy: No space left on device\n")
         assert not Path("copy").exists()
+
+
+def test_a_copy_of_a_read_only_project_can_be_written_in(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Permissions don't stop root, so look at them."""
+    project = tmp_path / "project"
+    (project / "raft_threads").mkdir(parents=True)
+    shutil.copyfile(ROOT / EXERCISES[RULE].path, project / EXERCISES[RULE].path)
+    for path in project.rglob("*"):
+        path.chmod(0o555)
+    monkeypatch.setattr(scratch_copy, "PROJECT", project)
+    make_scratch(EXERCISES[RULE], tmp_path / "copy")
+    assert [bool(path.stat().st_mode & stat.S_IWUSR) for path in (tmp_path / "copy").rglob("*")] == [True] * 3
+
+
+def test_a_file_of_the_project_that_cannot_be_read_is_named(say: Say, monkeypatch: pytest.MonkeyPatch) -> None:
+    def fail(source: Path, target: Path) -> None:
+        raise PermissionError(errno.EACCES, "Permission denied", str(source))
+
+    monkeypatch.setattr(shutil, "copyfile", fail)
+    assert f"cannot read {ROOT / 'raft_threads'}" in complaint(say, RULE, "copy") and not Path("copy").exists()
 
 
 def test_an_exercise_or_a_copy_that_is_not_there_is_one_line(say: Say, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -8,17 +8,23 @@ Everything else, tests included, is the project's. So nothing else in the copy c
 from __future__ import annotations
 
 import ast
+import json
+import os
+import traceback
 from collections.abc import Iterable
 from importlib import import_module
 from operator import attrgetter
 from pathlib import Path
 from types import FunctionType, ModuleType
-from typing import Any
+from typing import Any, Callable
 
 from raft_threads.learn.exercises.exercise import Exercise, functions_in, missing_in, read_source
 from raft_threads.learn.exercises.rule_or_module.scratch_copy import exercise_in
+from raft_threads.learn.exercises.section_5.checked_calls import place_of
 from raft_threads.state import State
 
+# `exercise check` sets this variable of the environment to the file from which it will read the `Results`.
+RESULTS = "RAFT_THREADS_RESULTS"
 # Where a copy that an earlier release made looks for parts of the State, and where they are.
 FORMER_FIELDS = {
     "read_round": ("reads", "newest"),
@@ -34,48 +40,107 @@ def pytest_addoption(parser: Any) -> None:
 
 def pytest_configure(config: Any) -> None:
     """Replace the functions before any test is loaded."""
+    import pytest  # other modules import this one in a Python that has no pytest
+
     directory = config.getoption("--written")
     for former, (record, name) in FORMER_FIELDS.items():
         setattr(State, former, forwarded(record, name))
-    WrittenFunctions(exercise_in(directory), directory)
+    if RESULTS in os.environ:
+        config.pluginmanager.register(Results(Path(os.environ[RESULTS])))
+    exercise = exercise_in(directory)
+    try:
+        WrittenFunctions(exercise, directory)
+    except (Exception, SystemExit) as error:
+        place = place_of(error, str(directory / exercise.path))
+        raise pytest.UsageError(f"{place}{type(error).__name__}: {error}") from error
+
+
+class Results:
+    """Notes what pytest reports of each test, and writes that to a file at the end."""
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        self._test = self._called = self._breakpoint_in = ""
+        self._passed = 0
+        self._failures: dict[str, str] = {}
+
+    def pytest_runtest_logstart(self, nodeid: str) -> None:
+        self._test = nodeid
+
+    def pytest_pyfunc_call(self) -> None:
+        self._called = self._test
+
+    def pytest_runtest_logreport(self, report: Any) -> None:
+        """Count a test only if its function was really called: the learner's file may have changed pytest."""
+        if report.when == "call" and report.passed and self._called == report.nodeid:
+            self._passed += 1
+
+    def pytest_exception_interact(self, node: Any, call: Any) -> None:
+        """Note the line of the test that has failed, and why."""
+        lines = [each.line or "" for each in traceback.extract_tb(call.excinfo.tb) if each.name.startswith("test_")]
+        reason = call.excinfo.exconly(tryshort=True).partition("\n")[0]
+        self._failures[node.nodeid] = "\n".join([*lines[:1], reason])
+
+    def pytest_enter_pdb(self) -> None:
+        self._breakpoint_in = self._breakpoint_in or self._test
+
+    def pytest_sessionfinish(self, session: Any) -> None:
+        results = [session.testscollected, self._passed, self._failures, self._breakpoint_in]
+        self._path.write_text(json.dumps(results), encoding="utf-8")
 
 
 class WrittenFunctions:
     """The functions that a learner has written in a scratch copy. They do the work of the project's.
 
-    Their code is replaced, not the functions, so it does not matter which modules have imported them. They can use
-    whatever else the learner's file defines. Its other statements are not executed: one could change pytest's verdicts.
+    Their code is replaced, not the functions, so it does not matter which modules have imported them.
     """
 
     def __init__(self, exercise: Exercise, directory: Path) -> None:
-        """Use the functions in `directory`, as far as they are written."""
+        """Use the functions in `directory`, as far as they are written.
+
+        Execute the learner's whole file in our module, so that all that they have added is there: a logger, a
+        decorator, a counter. Then give each name that the module had its former value again.
+        """
         path = directory / exercise.path
         text = read_source(path)
-        functions = functions_in(text)
-        missing = missing_in(functions, exercise.functions)
+        missing = missing_in(functions_in(text), exercise.functions)
         self.written = [name for name in exercise.functions if name not in missing]
-        ours = import_module(f"raft_threads.{exercise.module}")
-        theirs = dict(vars(ours))
-        run([node for node in ast.parse(text).body if defines(node)], path, theirs)
-        for name, value in theirs.items():
-            known = vars(ours).setdefault(name, value)
-            if isinstance(value, type) and isinstance(known, type):
-                for added, member in vars(value).items():
-                    if not hasattr(known, added) and not added.startswith("__"):
-                        setattr(known, added, member)
-        self._functions = {name: function_in(ours, name) for name in self.written}
-        self._ours = {name: function.__code__ for name, function in self._functions.items()}
-        self._theirs = {}
-        for name in self.written:
-            run([functions[name]], path, theirs)  # by itself: a later line of the file may give the name to another one
-            self._theirs[name] = function_behind(theirs[functions[name].name]).__code__
+        module = import_module(f"raft_threads.{exercise.module}")
+        self._functions = {name: function_in(module, name) for name in self.written}
+        self._ours = {name: _parts_of(function) for name, function in self._functions.items()}
+        ours = dict(vars(module))
+        run(ast.parse(text).body, path, vars(module))
+        self._theirs = {name: _parts_to_run(function_in(module, name), path) for name in self.written}
+        for name, known in ours.items():
+            _add_new_members(known, vars(module).get(name))
+        vars(module).update(ours)
         self.use(self.written)
 
     def use(self, theirs: Iterable[str]) -> None:
         """Use the learner's functions with these names, and ours for all others."""
         chosen = set(theirs)
         for name, function in self._functions.items():
-            function.__code__ = (self._theirs if name in chosen else self._ours)[name]
+            parts = self._theirs[name] if name in chosen else self._ours[name]
+            function.__code__, function.__defaults__, function.__kwdefaults__ = parts
+
+
+def _parts_of(function: Callable[..., Any]) -> tuple[Any, Any, Any]:
+    return function.__code__, function.__defaults__, function.__kwdefaults__
+
+
+def _parts_to_run(theirs: Any, path: Path) -> tuple[Any, Any, Any]:
+    """Return the parts that make a function of ours do what `theirs` does. What a decorator has made must be called."""
+    if isinstance(theirs, FunctionType) and not theirs.__closure__ and theirs.__code__.co_filename == str(path):
+        return _parts_of(theirs)
+    return _parts_of(lambda *arguments, _theirs=theirs, **named: _theirs(*arguments, **named))
+
+
+def _add_new_members(ours: Any, theirs: Any) -> None:
+    """Give our class the methods and attributes that only the learner's version of it has."""
+    if isinstance(ours, type) and isinstance(theirs, type):
+        for name, member in vars(theirs).items():
+            if not hasattr(ours, name) and not name.startswith("__"):
+                setattr(ours, name, member)
 
 
 def function_in(module: ModuleType, name: str) -> FunctionType:
@@ -95,14 +160,6 @@ def forwarded(record: str, name: str) -> property:
         lambda owner: getattr(getattr(owner, record), name),
         lambda owner, value: setattr(getattr(owner, record), name, value),
     )
-
-
-def defines(node: ast.stmt) -> bool:
-    """Return whether a statement imports, or defines a function, a class or a constant."""
-    if isinstance(node, ast.Assign):
-        calls = any(isinstance(each, ast.Call) for each in ast.walk(node))
-        return not calls and all(isinstance(target, ast.Name) for target in node.targets)
-    return isinstance(node, (ast.Import, ast.ImportFrom, ast.FunctionDef, ast.ClassDef))
 
 
 def run(statements: list[ast.stmt], path: Path, names: dict[str, Any]) -> None:

@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
+import json
 import os
-import re
 import subprocess
 import sys
 import textwrap
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import NamedTuple, Optional, TextIO
+from tempfile import TemporaryDirectory
+from typing import Any, NamedTuple, Optional, TextIO
 
-from raft_threads.learn.exercises.exercise import MODULES, PROJECT, Exercise, functions_of, missing_in
+from raft_threads.learn.exercises.exercise import MODULES, PROJECT, TO_BE_WRITTEN, Exercise, functions_of, missing_in
+from raft_threads.learn.exercises.rule_or_module.pytest_plugin import RESULTS
 from raft_threads.learn.rules import RULES
 from raft_threads.learn.rules.find_code_and_tests import marked_tests
 from raft_threads.learn.rules.find_pytest import python_with_pytest
@@ -28,11 +30,13 @@ LONGEST_LINE = 100
 
 
 class Outcome(NamedTuple):
-    """The result of a stage: whether all tests passed, pytest's summary, and the reason for each failure."""
+    """The result of a stage: whether all tests passed, how many did, and the reason for each failure."""
 
     green: bool
     summary: str
     failures: dict[str, str]
+    # The first test that has reached a breakpoint, if any.
+    breakpoint_in: str = ""
 
 
 def check(exercise: Exercise, directory: Path, out: TextIO) -> bool:
@@ -47,13 +51,14 @@ def check(exercise: Exercise, directory: Path, out: TextIO) -> bool:
     python = python_with_pytest()
     for number, (says, tests) in enumerate(stages_of(exercise, written), 1):
         outcome = run(python, directory, tests)
+        if outcome.breakpoint_in:
+            out.write(f"{number}. {says}: stopped at a breakpoint. Remove it to get a verdict.\n")
+            out.write(f"\nFor a prompt there:\n   {lines_to_type(python, directory, outcome.breakpoint_in)}\n")
+            return False
         out.write(f"{number}. {says}: {'green' if outcome.green else 'RED'}, {outcome.summary}\n")
         out.flush()
         if not outcome.green:
-            for test, reason in outcome.failures.items():
-                out.write(f"      {test.rpartition('::')[2]}\n")
-                for text in reason.splitlines():
-                    out.write(f"         {textwrap.shorten(text, LONGEST_LINE, placeholder=' ...')}\n")
+            print_failures(outcome.failures, out)
             if exercise.name in MODULES:
                 out.write(story_of_a_run(directory))
             first = next(iter(outcome.failures), tests[0])
@@ -64,6 +69,16 @@ def check(exercise: Exercise, directory: Path, out: TextIO) -> bool:
         out.write(f"Not written yet: {len(missing)} of {len(exercise.functions)}. Next:\n")
         out.write(f"   {missing[0]}, {path}:{line}\n")
     return not missing
+
+
+def print_failures(failures: dict[str, str], out: TextIO) -> None:
+    """Print each test that has failed, and why."""
+    for test, reason in failures.items():
+        out.write(f"      {test.rpartition('::')[2]}\n")
+        for text in reason.splitlines():
+            out.write(f"         {textwrap.shorten(text, LONGEST_LINE, placeholder=' ...')}\n")
+    if any(TO_BE_WRITTEN in reason for reason in failures.values()):
+        out.write("Your function still reaches its `raise NotImplementedError`. That line must go.\n")
 
 
 def story_of_a_run(directory: Path) -> str:
@@ -77,9 +92,12 @@ def story_of_a_run(directory: Path) -> str:
 def run_process(
     command: list[str], timeout: float, environment: Optional[dict[str, str]] = None
 ) -> subprocess.CompletedProcess[str]:
-    """Run `command` in the project. Raises TimeoutExpired after `timeout` seconds, not counting those of Ctrl-Z."""
-    pipe = subprocess.PIPE
-    with subprocess.Popen(command, cwd=PROJECT, env=environment, stdout=pipe, stderr=pipe, text=True) as process:
+    """Run `command` in the project. Raises TimeoutExpired after `timeout` seconds, not counting those of Ctrl-Z.
+
+    It gets no input, or it would wait at a prompt that the learner can't see.
+    """
+    streams: Any = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
+    with subprocess.Popen(command, cwd=PROJECT, env=environment, text=True, errors="replace", **streams) as process:
 
         def output_within(seconds: float) -> Optional[tuple[str, str]]:
             with suppress(subprocess.TimeoutExpired):
@@ -126,26 +144,21 @@ def lines_to_type(python: str, directory: Path, *arguments: str) -> str:
 def run(python: str, directory: Path, tests: Sequence[str]) -> Outcome:
     """Run `tests` with the functions in `directory`."""
     environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
-    environment["COLUMNS"] = "400"  # or pytest would cut the reasons short
-    options = ["-m", "not soak and not beyond_the_paper", "-p", "no:cacheprovider", "-q", "--tb=short"]
+    options = ["-m", "not soak and not beyond_the_paper", "-p", "no:cacheprovider", "--color=no", "--tb=no"]
     options += [f"--maxfail={MOST_FAILURES}", "--processes=1"]  # always the same failures, in the same order
     command = pytest_with(python, directory, *options, *tests)
-    try:
-        done = run_process(command, PATIENCE, environment)
-    except subprocess.TimeoutExpired:
-        return Outcome(False, f"the tests were still running after {PATIENCE} s", {})
-    lines = done.stdout.splitlines()
-    counts = [line.strip("= ") for line in lines if re.search(r"\d+ (passed|failed|error)", line)]
-    if not counts:
-        trouble = (done.stderr or done.stdout).strip().splitlines() or ["pytest says nothing"]
-        return Outcome(False, f"pytest could not run them: {trouble[-1]}", {})
-    # A test that was skipped has not passed.
-    green = done.returncode == 0 and re.match(r"\d+ passed(, \d+ deselected)? in ", counts[-1]) is not None
-    return Outcome(green, counts[-1], failures_in(lines))
-
-
-def failures_in(lines: Sequence[str]) -> dict[str, str]:
-    """Return the failed tests, each with its line that failed and pytest's reason. Each test appears once."""
-    sources = dict(re.findall(r"^\S+:\d+: in (test_\w+)\n +(.*\n)", "\n".join(lines), re.MULTILINE))
-    found = (re.match(r"(?:FAILED|ERROR) ([^ \[]+)(?:\[.*?\])?(?: - (.*))?$", line) for line in lines)
-    return {match[1]: sources.get(match[1].rpartition("::")[2], "") + (match[2] or "") for match in found if match}
+    with TemporaryDirectory() as folder:
+        results = Path(folder, "results.json")
+        try:
+            done = run_process(command, PATIENCE, {**environment, RESULTS: str(results)})
+        except subprocess.TimeoutExpired:
+            return Outcome(False, f"the tests were still running after {PATIENCE} s", {})
+        if not results.exists():
+            trouble = done.stderr.strip().splitlines() or [f"it has ended early, with exit code {done.returncode}"]
+            return Outcome(False, f"pytest could not run them: {trouble[-1].removeprefix('ERROR: ')}", {})
+        collected, passed, failures, breakpoint_in = json.loads(results.read_text(encoding="utf-8"))
+    if done.returncode == 0 and passed == collected:  # a test that was skipped has not passed
+        return Outcome(True, f"{passed} passed", {})
+    summary = f"{len(failures)} failed, {passed} passed" if failures else f"only {passed} of {collected} passed"
+    once_each = {test.partition("[")[0]: reason for test, reason in failures.items()}
+    return Outcome(False, summary, once_each, breakpoint_in)

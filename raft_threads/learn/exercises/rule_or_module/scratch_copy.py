@@ -30,21 +30,18 @@ def make_scratch(exercise: Exercise, directory: Path) -> None:
         fill(directory, exercise)
     except OSError as error:
         shutil.rmtree(directory, ignore_errors=True)
-        # `copytree` lists all its failures, each as text like "[Errno 28] No space left on device: 'one' -> 'other'".
-        first = str(error.args[0][0][2] if isinstance(error, shutil.Error) else error)
-        reason = first.partition("] ")[2].partition(": ")[0]
-        raise ExerciseError(f"cannot copy the project to {directory}: {reason}") from error
+        is_unreadable = error.filename2 is None and PROJECT in Path(error.filename or "").parents
+        what = f"read {error.filename}" if is_unreadable else f"copy the project to {directory}"
+        raise ExerciseError(f"cannot {what}: {error.strerror}") from error
 
 
 def fill(directory: Path, exercise: Exercise) -> None:
     """Copy the project, without the functions of `exercise`, and note the exercise's name."""
-    directory.mkdir(parents=True, exist_ok=True)
-    for part in COPIED:
-        if (PROJECT / part).is_dir():
-            unwanted = shutil.ignore_patterns("__pycache__", ".*_cache")
-            shutil.copytree(PROJECT / part, directory / part, ignore=unwanted)
-        elif (PROJECT / part).exists():
-            shutil.copy2(PROJECT / part, directory / part)
+    for source in (each for part in COPIED for each in (PROJECT / part, *(PROJECT / part).rglob("*"))):
+        name = source.relative_to(PROJECT)
+        if source.is_file() and not any(folder.endswith(("__pycache__", "_cache")) for folder in name.parent.parts):
+            (directory / name).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copyfile(source, directory / name)  # without its permissions: the project may be read-only
     text = (PROJECT / exercise.path).read_text(encoding="utf-8")
     (directory / exercise.path).write_bytes(emptied(text, exercise.functions).encode())  # LF, also on Windows
     note = {"exercise": exercise.name, "functions": exercise.functions, "project": str(PROJECT)}

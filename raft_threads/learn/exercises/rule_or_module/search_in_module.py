@@ -5,7 +5,9 @@ DIR is a scratch copy. `exercise check` runs this when a test fails. It prints n
 
 from __future__ import annotations
 
+import os
 import sys
+from contextlib import redirect_stdout
 from importlib import import_module
 from pathlib import Path
 
@@ -19,19 +21,26 @@ from raft_threads.learn.exercises.section_5.search import first_trouble, functio
 
 
 def main(directory: Path) -> None:
-    """Print the story of the first run that goes wrong, and the function to blame."""
+    """Print the story of the first run that goes wrong, but not what the learner's functions print in all the runs."""
+    with open(os.devnull, "w", encoding="utf-8") as nowhere, redirect_stdout(nowhere):
+        lines = _story(directory)
+    sys.stdout.writelines(f"{line}\n" for line in lines)
+
+
+def _story(directory: Path) -> list[str]:
+    """Return the story of the first run that goes wrong, and the function to blame."""
     exercise = exercise_in(directory)
     functions = WrittenFunctions(exercise, directory)
     own = [rule.schedule for rule in exercise.rules if rule.schedule is not None]
     found = first_trouble(at_random=False, schedules=own + SCHEDULES)
     if found is None:
-        return
-    print("\n".join(["", *told(*found, directory), ""]))
+        return []
+    story = told(*found, directory)
     blamed = function_to_blame(functions.use, functions.written, *found)
     path, module = directory / exercise.path, import_module(f"raft_threads.{exercise.module}")
     line = functions_of(path)[blamed].lineno if blamed else 0
     says = docstring_of(function_in(module, blamed)) if blamed else ""
-    print("\n".join(accusation(blamed, f"{path}:{line}", says)))
+    return ["", *story, "", *accusation(blamed, f"{path}:{line}", says)]
 
 
 if __name__ == "__main__":

@@ -52,11 +52,8 @@ def emptied(text: str, names: Collection[str]) -> str:
 
 
 def is_written(function: ast.FunctionDef) -> bool:
-    """Return whether a function has more than its docstring, `...` or `pass`."""
-    return not all(
-        isinstance(each, ast.Pass) or (isinstance(each, ast.Expr) and isinstance(each.value, ast.Constant))
-        for each in function.body
-    )
+    """Return whether the learner has begun to write a function."""
+    return not exercise.is_empty(function)
 
 
 class RaftFile:
