@@ -142,6 +142,8 @@ LEARNING = {
     **named("check-history", "check whether clients' answers are linearizable", "learn.checks.command.main"),
     **named("bench", "measure how fast real servers are on this machine", "learn.bench.command.main"),
 }
+# The figures and scenarios that change members or take snapshots. The exercise `raft` has neither.
+BEYOND_SECTION_5 = [name for name, command in LEARNING.items() if command.shows.endswith(("(§6)", "(§7)"))]
 _FOR_CLIENTS = "cli.client_commands.main"
 _FOR_OPERATORS = "cli.operator_commands.main"
 _FIRST = ("put", "get")

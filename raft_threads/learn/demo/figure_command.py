@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import inspect
 import sys
 from collections.abc import Sequence
 from contextlib import closing
@@ -55,19 +56,24 @@ class FigureStage(StillStage):
         with closing(self):
             figure.play(self)
         self.line()
+        self.paragraph("To stop in one of these functions:")
+        self.line(MARGIN * 2 + hint(name, pdb=True))
         self.paragraph(
-            f"To stop in one of these functions: {hint(name, pdb=True)}. At its prompt, type one of the "
-            "lines that begin with b, and then c. All servers and their clock stand still while you look, and "
-            f"cluster.show() draws them ({page('debugging.md')})."
+            "At its prompt, type one of the lines that begin with b, and then c. All servers and their clock stand "
+            f"still while you look, and cluster.show() draws them ({page('debugging.md')})."
         )
         self.paragraph(f"Read: {for_this_place(figure.read)}")
 
     def show(self, title: str, picture: Sequence[str], look: str, stops: Sequence[Stop]) -> None:
         """Print a scene."""
         self.line("\n".join(["", f"-- {title}", "", *indented("\n".join(picture)), "", *wrapped(look), ""]))
-        self.paragraph(f"Stop in {', '.join(stop.function.__name__ for stop in stops)}:")
-        for stop in stops:  # never wrapped: they are to be copied
-            self.line(MARGIN * 2 + stop.command())
+        # In an exercise, a learner's function stands for one or several of ours, and may not be written yet.
+        functions = {stop.command(): inspect.unwrap(stop.function) for stop in stops}
+        names = {line: each.__name__ for line, each in functions.items() if getattr(each, "is_written", True)}
+        if names:
+            self.paragraph(f"Stop in {', '.join(names.values())}:")
+        for line in names:  # never wrapped: they are to be copied
+            self.line(MARGIN * 2 + line)
         self.wait_for_enter()
 
     def line(self, text: str = "", style: str = "") -> None:

@@ -5,8 +5,6 @@ The paper says how the log of (f) may have come about. The other five can come a
 
 from __future__ import annotations
 
-from collections import Counter
-
 from raft_threads import election, replication
 from raft_threads.learn.figures.figure import (
     NO_OP_LEFT_OUT,
@@ -18,7 +16,7 @@ from raft_threads.learn.figures.figure import (
 )
 from raft_threads.learn.rules.story_player import Player, Stop
 from raft_threads.learn.simulation.cluster import SimulatedCluster
-from raft_threads.messages import AppendEntriesReply
+from raft_threads.messages import AppendEntries, AppendEntriesReply
 from raft_threads.server.events.events import EntriesDeleted, ReplyReceived
 from raft_threads.server.events.sentences import range_text
 from raft_threads.state import Role
@@ -28,6 +26,8 @@ LEADER = "L"
 FOLLOWERS = ("a", "b", "c", "d", "e", "f")
 SERVERS = (LEADER, *FOLLOWERS)
 REFUSED = ("accepted", "rejected once", "rejected twice")
+# How L has gone back, by the entries that (f) did not have. A learner's leader may do it in any way.
+_WAYS_BACK = {(10, 6): ", a whole term at a time", (10, 9, 8, 7, 6, 5, 4): ", one entry at a time"}
 
 
 def play(player: Player) -> None:
@@ -70,11 +70,13 @@ def play(player: Player) -> None:
         [Stop(election.is_at_least_as_up_to_date, "log.last_term > last_log_term"), Stop(election.become_leader)],
     )
     wait_until_logs_match(cluster)
+    notes = {follower: _rejected(count) for follower, count in refusals(cluster).items()}
+    way_back = _WAYS_BACK.get(tuple(_rejected_indexes(cluster, "f")), "")
     player.show(
         "The repair: L finds where each log agrees with its own",
-        draw(cluster, annotated(player, {follower: REFUSED[count] for follower, count in refusals(cluster).items()})),
+        draw(cluster, annotated(player, notes)),
         "L's first AppendEntries checks for entry 10 from term 6. (a), (b) and (e) had no entry 10, and (f) had one "
-        "from term 3, so they rejected it. After each rejection L went back, a whole term at a time (§5.3). The extra "
+        f"from term 3, so they rejected it. After each rejection L went back{way_back} (§5.3). The extra "
         "entries of (c) and (d) conflict with nothing yet, so they stay for now.",
         [
             Stop(replication.refusal_with_conflict),
@@ -174,12 +176,21 @@ def votes(cluster: SimulatedCluster) -> dict[str, str]:
 
 def refusals(cluster: SimulatedCluster) -> dict[str, int]:
     """Return how often each follower has refused an AppendEntries of term 8."""
-    counts = Counter(
-        event.peer
+    return {follower: len(_rejected_indexes(cluster, follower)) for follower in FOLLOWERS}
+
+
+def _rejected_indexes(cluster: SimulatedCluster, follower: str) -> list[int]:
+    """Return the prev_log_index of each AppendEntries of term 8 that `follower` has rejected."""
+    return [
+        event.message.prev_log_index
         for event in cluster.stream.events(ReplyReceived, LEADER)
-        if event.state.term == 8 and isinstance(event.reply, AppendEntriesReply) and not event.reply.success
-    )
-    return {follower: counts[follower] for follower in FOLLOWERS}
+        if (event.peer, event.state.term) == (follower, 8) and isinstance(event.message, AppendEntries)
+        if isinstance(event.reply, AppendEntriesReply) and not event.reply.success
+    ]
+
+
+def _rejected(count: int) -> str:
+    return REFUSED[count] if count < len(REFUSED) else f"rejected {count} times"
 
 
 def deletions(cluster: SimulatedCluster) -> dict[str, str]:

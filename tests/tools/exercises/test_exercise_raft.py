@@ -104,6 +104,17 @@ def test_an_empty_file_is_all_ours_and_says_what_to_write_first(tmp_path: Path) 
     assert re.search(r"0 of 6 written\. Next:\n   see_term, .*raft\.py:\d+\n", said_of(blank(), tmp_path))
 
 
+@pytest.mark.parametrize("leave", ["exit()", "raise SystemExit(0)", "__import__('os')._exit(0)"])
+@pytest.mark.parametrize(("place", "code"), [("    ...\n", 1), ("# Stage 1", 2)], ids=["in a function", "at the top"])
+def test_a_file_that_ends_the_program_does_not_pass(tmp_path: Path, leave: str, place: str, code: int) -> None:
+    """docs/teaching.md grades by the exit code."""
+    line = f"    {leave}\n" if place.startswith(" ") else f"{leave}\n"
+    (tmp_path / "raft.py").write_text(blank().replace(place, line + place, 1), encoding="utf-8")
+    grade = [sys.executable, "run_demo.py", "exercise", "check", str(tmp_path), "raft"]
+    ended = subprocess.run(grade, cwd=ROOT, capture_output=True, text=True, errors="replace")
+    assert ended.returncode == code and "SystemExit" in ended.stdout + ended.stderr and "Traceback" not in ended.stderr
+
+
 def test_the_solution_holds_in_all_schedules(tmp_path: Path) -> None:
     (tmp_path / "raft.py").write_text(SOLVED, encoding="utf-8")
     functions = Functions(RaftFile(tmp_path))
@@ -288,10 +299,11 @@ def test_the_exercises_for_whole_modules_use_the_same_search(
     copy = tmp_path / "copy"
     assert command.main(["election", str(copy)]) == 0
     text = (ROOT / "raft_threads" / "election.py").read_text(encoding="utf-8")
-    wrong = text.replace("(last_log_term, last_log_index) >= (log.last_term, log.last_index)", "True")
+    wrong = text.replace("(last_log_term, last_log_index) >= (log.last_term, log.last_index)", "not print('chatter')")
     (copy / "raft_threads" / "election.py").write_text(wrong, encoding="utf-8")
     said = story_of_a_run(copy)
     assert "With our is_at_least_as_up_to_date in place of yours" in said and "is violated: " in said
+    assert "chatter" not in said
 
 
 # What `run` shows

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from pathlib import Path
 
@@ -17,6 +18,7 @@ from raft_threads.learn.exercises.section_5.raft_file import RaftFile
 
 def main(directory: str, *command: str) -> int:
     """Run a command of `python -m raft_threads` with the functions in `directory`; return its exit code."""
+    os.environ["PYTHONBREAKPOINT"] = "0"  # this process has no terminal for a prompt
     try:
         functions = Functions(RaftFile(Path(directory)))
     except ExerciseError as error:

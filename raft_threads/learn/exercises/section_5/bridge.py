@@ -49,9 +49,9 @@ SAME_AS = {
     "become_leader": "election.become_leader",
     "append_entries_for": "replication.append_entries_request",
     "append_entries": "replication.handle_append_entries replication.matches_previous_entry "
-    "replication.delete_conflicting_entries replication.append_new_entries",
+    "replication.delete_conflicting_entries replication.append_new_entries replication.refusal_with_conflict",
     "append_entries_reply": "replication.handle_append_entries_reply replication.record_match "
-    "replication.back_up_next_index",
+    "replication.back_up_next_index replication.index_to_try_next",
     "is_up_to_date": "election.is_at_least_as_up_to_date",
     "advance_commit_index": "replication.advance_commit_index",
     "follow_commit_index": "replication.follow_leader_commit",
@@ -85,6 +85,8 @@ class Bridge:
             # Ours sends heartbeats that fit any log, and Fig. 2 does not have them.
             "server.peer_thread.HeartbeatThread.next_request": PeerThread.next_request,
         }
+        for name, function in self.functions.in_file.items():
+            function.is_written = name in self.functions.theirs  # a figure offers no breakpoint where nothing runs
         shown = {ours: self.functions.in_file[name] for name, several in SAME_AS.items() for ours in several.split()}
         with_sources = {}
         for name in {**replacements, **shown}:
@@ -250,7 +252,7 @@ def with_another_entry(log: Log, index: int) -> Log:
 
 @contextmanager
 def mistakes_in_one_line() -> Iterator[None]:
-    """Print each Mistake in a thread of a real server as one line, and once: without a traceback through our files."""
+    """Print each Mistake as one line, and once: without a traceback through our files."""
     printed: set[str] = set()
     hook, log = threading.excepthook, logging.getLogger(monitor.__name__)
 
@@ -267,6 +269,9 @@ def mistakes_in_one_line() -> Iterator[None]:
     try:
         with replaced(threading, "excepthook", lambda failed: hook(failed) if is_other(failed.exc_value) else None):
             yield
+    except Mistake as error:  # in virtual time, it also reaches the main thread
+        is_other(error)
+        raise
     finally:
         log.removeFilter(is_other_record)
 

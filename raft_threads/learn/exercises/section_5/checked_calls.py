@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import bdb
 import builtins
 import traceback
 from collections.abc import Iterable
@@ -13,6 +12,7 @@ from raft_threads.learn.exercises.exercise import ExerciseError
 from raft_threads.learn.exercises.section_5.learner_api import Server
 from raft_threads.learn.exercises.section_5.raft_file import SOLUTION, RaftFile, stages
 from raft_threads.learn.exercises.section_5.watchdog import DoesNotReturn, Watchdog
+from raft_threads.server.system.runtime import has_left_the_debugger
 from raft_threads.state import Role, State
 
 # What each function may change, of what `picture` shows. The others may change nothing there.
@@ -57,7 +57,7 @@ class Functions:
     def __init__(self, file: RaftFile) -> None:
         """Execute the learner's file. Raises ExerciseError if that fails."""
         self.file = file
-        self.names: dict[str, Any] = {"__name__": "raft"}
+        self.names: dict[str, Any] = {"__name__": "raft", "__file__": str(file.path)}
         self.watchdog = Watchdog(str(file.path))
         self._printed = 0
         exec(compile(SOLUTION.read_text(encoding="utf-8"), str(SOLUTION), "exec", dont_inherit=True), self.names)
@@ -66,7 +66,7 @@ class Functions:
         self.names["print"] = self._print
         try:
             exec(file.code(), self.names)
-        except Exception as error:
+        except (Exception, SystemExit) as error:
             raise ExerciseError(f"{place_of(error, str(file.path))}{type(error).__name__}: {error}") from error
         # Also those that are not written yet.
         self.in_file = {name: self.names[name] for name in self.ours}
@@ -127,14 +127,16 @@ class Functions:
         try:
             with self.watchdog.watching():
                 return self.names[name](*arguments)
-        except (Mistake, bdb.BdbQuit):
+        except Mistake:
             raise
         except DoesNotReturn as error:
             # One function may call another.
             inner = [each.name for each in traceback.extract_tb(error.__traceback__) if each.name in self.in_use]
             name = [name, *inner][-1]
             raise Mistake(f"{place_of(error, str(self.file.path))}{name} does not return", name) from error
-        except Exception as error:
+        except (Exception, SystemExit) as error:  # or an `exit()` would end the check with the code for success
+            if has_left_the_debugger(error):
+                raise
             if isinstance(error, KeyError) and name == "restart":
                 raise Mistake(f"restart needs {error}, which is not in the dict of to_save") from error
             where = place_of(error, str(self.file.path)) or self._line_of(name)

@@ -2,23 +2,29 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from bdb import BdbQuit
 from collections.abc import Sequence
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Optional
 
+from raft_threads.cli import hints
+from raft_threads.cli.commands import BEYOND_SECTION_5
 from raft_threads.cli.hints import prog
 from raft_threads.cli.programs import main_of_demo
+from raft_threads.learn.checks.properties import InvariantViolation
 from raft_threads.learn.clusters import process_cluster as cluster
 from raft_threads.learn.exercises.exercise import NOTE, ExerciseError
 from raft_threads.learn.exercises.section_5 import check_stages
 from raft_threads.learn.exercises.section_5.bridge import Bridge
 from raft_threads.learn.exercises.section_5.check_stages import typed
-from raft_threads.learn.exercises.section_5.checked_calls import Functions
+from raft_threads.learn.exercises.section_5.checked_calls import Functions, Mistake
 from raft_threads.learn.exercises.section_5.raft_file import NAME, RaftFile, blank, stages
 from raft_threads.learn.exercises.section_5.raft_file import SOLUTION as SOLVED
 from raft_threads.learn.rules.rule import replaced
+from raft_threads.server.safeguards.impossible_messages import SafetyViolation
 
 RAFT, CHECK, RUN, SOLUTION = "raft", "check", "run", "solution"
 SAYS = "write all of §5, in one file, in an evening"
@@ -65,7 +71,8 @@ def begin(directory: Path) -> None:
 def check(directory: Path) -> bool:
     """Check DIR/raft.py; return whether all of it is right."""
     try:
-        return check_stages.check(directory, sys.stdout)
+        with replaced(os, "_exit", sys.exit):  # only the verdict may decide the exit code
+            return check_stages.check(directory, sys.stdout)
     except BdbQuit as error:
         raise ExerciseError("stopped in the debugger") from error
 
@@ -73,9 +80,24 @@ def check(directory: Path) -> bool:
 def run(directory: Path, command: Sequence[str]) -> int:
     """Run another command, like `lab`, with the learner's servers; return its exit code."""
     if not command or command[0] == "exercise":
-        raise ExerciseError(f"name what to run: lab, story, figure-8, shell, or another one of {prog('--list')}")
+        raise ExerciseError("name what to run: lab, shell, a scenario like story, or a figure like figure-8")
+    # After `lab`, and after an option, any word may name what to play.
+    for name in command if command[0] == "lab" or command[0].startswith("-") else command[:1]:
+        if name in BEYOND_SECTION_5:
+            raise ExerciseError(
+                f"{name} needs §6 or §7, and {NAME} has only §5; to see ours, run: {hints.hint(*command)}"
+            )
     functions = Functions(RaftFile(directory))
     functions.use(functions.file.written)
-    program = ["-m", __package__, str(directory.resolve())]  # for servers that are processes
-    with functions.watchdog.on_duty(), Bridge(functions).in_place(), replaced(cluster, "PROGRAM", program):
-        return main_of_demo(list(command))
+    try:
+        with ExitStack() as stack:
+            stack.enter_context(functions.watchdog.on_duty())
+            stack.enter_context(Bridge(functions).in_place())
+            stack.enter_context(replaced(cluster, "PROGRAM", ["-m", __package__, str(directory.resolve())]))
+            stack.enter_context(replaced(hints, "WORDS_BEFORE", {command[0]: ("exercise", RUN, str(directory))}))
+            return main_of_demo(list(command))
+    except (Mistake, InvariantViolation, SafetyViolation) as error:
+        if not isinstance(error, Mistake):  # the bridge has printed that
+            print(str(error).partition("\n")[0], file=sys.stderr)
+        print(f"To find the cause: {typed(CHECK, str(directory))}", file=sys.stderr)
+        return 1

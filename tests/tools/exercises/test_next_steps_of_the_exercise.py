@@ -1,0 +1,137 @@
+"""`exercise run`: each command that `exercise raft` suggests works, and so does each scenario and each figure.
+
+The cases come from the product's own tables, so a new stage, scenario or figure is covered at once.
+"""
+
+from __future__ import annotations
+
+import io
+import re
+import shlex
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from pages import ROOT
+from raft_mistakes import file_with
+from systems import IS_WINDOWS
+
+from raft_threads.learn.demo.scenarios import SCENARIOS
+from raft_threads.learn.exercises.section_5.check_stages import AFTERWARDS
+from raft_threads.learn.exercises.section_5.raft_file import SOLUTION, emptied, stages
+from raft_threads.learn.figures import FIGURES
+from raft_threads.learn.lab.settings import STORIES
+
+SOLVED = SOLUTION.read_text(encoding="utf-8")
+ON_THE_PAGE = re.findall(r"^\| \d: .* \| `(.*)` \|$", (ROOT / "docs" / "exercises.md").read_text("utf-8"), re.MULTILINE)
+READS = {**{name: each.read for name, each in SCENARIOS.items()}, **{n: each.read for n, each in FIGURES.items()}}
+LATER = [name for name, read in READS.items() if read.startswith(("§6", "§7"))]
+STAGES = range(1, len(stages()) + 1)
+
+
+def case(*values, is_quick):
+    return pytest.param(*values, marks=() if is_quick else pytest.mark.soak)
+
+
+def after_stage(number, directory):
+    """Write raft.py as it is after a stage, with a learner's debugging lines."""
+    text = emptied(SOLVED, {name for stage in stages()[number:] for name in stage.functions})
+    text = text.replace("# Stage 1", "import logging\nlogger = logging.getLogger(__name__)\n# Stage 1")
+    text = text.replace("    me.votes = {me.id}\n", '    me.votes = {me.id}\n    logger.debug("%s", print(me))\n')
+    (directory / "raft.py").write_text(text, encoding="utf-8")
+    return directory
+
+
+def run(say, directory, command):
+    """Run a command as fast as it can go. The lab plays all of it into a file, and does not wait for a browser."""
+    words = command.split()
+    if words[0] == "lab":
+        words += ["--save", "lab.html"]
+    elif words[0] in SCENARIOS:
+        words += ["--pace", "fast", *([] if SCENARIOS[words[0]].is_real else ["--clock", "virtual"])]
+    return say("run_demo.py", "exercise", "run", directory, *words)
+
+
+@pytest.mark.parametrize(
+    ("stage", "command"),
+    [
+        case(stage, command, is_quick="figure-7" in command)
+        for stage in STAGES
+        for command in sorted({AFTERWARDS[stage - 1][1], ON_THE_PAGE[stage - 1]})
+    ],
+)
+def test_what_the_page_and_check_suggest_after_a_stage_works(say, tmp_path, stage, command):
+    said = run(say, after_stage(stage, tmp_path), command)
+    assert (said.code, said.err) == (0, "")
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        *(case(name, is_quick=name in LATER) for name in READS),
+        *(case(f"lab {name}", is_quick=name in LATER) for name in (*STORIES, *FIGURES)),
+    ],
+)
+def test_a_scenario_or_figure_plays_with_the_solution_unless_it_needs_later_sections(
+    say, tmp_path, monkeypatch, command
+):
+    monkeypatch.setattr(sys, "stdin", io.StringIO("put x 1\n"))  # for the shell
+    code, out, err = run(say, after_stage(STAGES[-1], tmp_path), command)
+    if command.split()[-1] in LATER:
+        assert (code, out, err.count("\n")) == (2, "", 1) and "raft.py has only §5" in err
+    else:
+        assert (code, err) == (0, "") and "FAILED" not in out
+
+
+@pytest.mark.parametrize(
+    ("back", "says"),
+    [
+        ("me.next_index[peer] - 1", r"rejected 7 times .* L went back, one entry at a time \(§5.3\)"),
+        ("1", r"rejected once \[ .* L went back \(§5.3\)"),
+    ],
+)
+def test_figure_7_says_how_the_learners_leader_has_gone_back(say, tmp_path, back, says):
+    text = SOLVED.replace("max(me.next_index[peer] - 1, ", f"max({back}, ")
+    (tmp_path / "raft.py").write_text(text, encoding="utf-8")
+    assert re.search(says, " ".join(run(say, tmp_path, "figure-7").out.split()))
+
+
+def test_with_our_own_leader_figure_7_goes_back_a_whole_term_at_a_time(say):
+    assert "L went back, a whole term at a time" in " ".join(say("run_demo.py figure-7").out.split())
+
+
+@pytest.mark.skipif(sys.version_info[:3] == (3, 13, 0), reason="its pdb gives the program no options")
+@pytest.mark.parametrize(
+    ("stage", "name"),
+    [
+        case(stage, name, is_quick=(stage, name) == (2, "figure-8"))
+        for stage in STAGES
+        for name in FIGURES
+        if name not in LATER
+    ],
+)
+def test_each_breakpoint_that_a_figure_prints_stops_in_the_command_that_it_prints(say, tmp_path, stage, name):
+    out = run(say, after_stage(stage, tmp_path), name).out
+    (command,) = re.findall(r"^ +\w+ (-m pdb .*)$", out, re.MULTILINE)
+    stops = set(re.findall(r"^ +b (.*)$", out, re.MULTILINE))
+    keys = [*(f"tbreak {stop}" for stop in stops), *["c"] * len(stops)]
+    typed = [sys.executable, *shlex.split(command, posix=not IS_WINDOWS)]
+    ended = subprocess.run(typed, input="\n".join([*keys, ""]), capture_output=True, text=True, errors="replace")
+    assert ended.stdout.count("Deleted breakpoint") == len(stops), ended.stdout
+    assert stage < 3 or name == "figure-6" or str(Path(tmp_path, "raft.py").resolve()) in "".join(stops)
+
+
+@pytest.mark.parametrize(
+    ("text", "says"),
+    [
+        (SOLVED.replace("current_term += 1\n", "current_term += one\n"), "NameError: name 'one' is not defined"),
+        (file_with("votes for every candidate"), "votes for"),
+    ],
+    ids=["an error", "a broken rule"],
+)
+def test_a_mistake_that_a_figure_meets_is_one_line_before_the_command_that_finds_it(say, tmp_path, text, says):
+    (tmp_path / "raft.py").write_text(text, encoding="utf-8")
+    code, _, err = run(say, tmp_path, "figure-5")
+    mistake, advice = err.splitlines()
+    assert code == 1 and says in mistake and " exercise check " in advice
