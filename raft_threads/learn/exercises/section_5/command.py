@@ -12,7 +12,6 @@ from typing import Optional
 
 from raft_threads.cli import hints
 from raft_threads.cli.commands import BEYOND_SECTION_5
-from raft_threads.cli.hints import prog
 from raft_threads.cli.programs import main_of_demo
 from raft_threads.learn.checks.properties import InvariantViolation
 from raft_threads.learn.clusters import process_cluster as cluster
