@@ -7,7 +7,7 @@ import textwrap
 import traceback
 from collections.abc import Iterator, Sequence
 from itertools import zip_longest
-from typing import Any, Optional
+from typing import Any
 
 from raft_threads.cli.hints import PROJECT
 from raft_threads.cli.paragraphs import WIDTH
@@ -52,7 +52,9 @@ def lines_of(run: Run) -> list[str]:
         is_calm = number > len(run.steps)  # these steps are many and ordinary, so only their result is drawn
         is_beside = room >= _NARROWEST_SENTENCE and not is_calm
         width = room if is_beside else WIDTH
-        texts = textwrap.wrap(sentence, width, initial_indent=f"{number:2}. ", subsequent_indent="    ")
+        texts = textwrap.wrap(
+            sentence, width, initial_indent=f"{number:2}. ", subsequent_indent="    ", break_on_hyphens=False
+        )
         lines += [""] if number <= len(run.steps) + 1 else []
         if is_beside:
             lines += [f"{text:{width}}  {row}".rstrip() for text, row in zip_longest(texts, picture, fillvalue="")]
@@ -154,7 +156,7 @@ def _exchange(step: Step, rpc: Rpc, delayed_in: int, servers: dict[str, tuple[Se
     late = f"{rpc.sender}'s request from step {delayed_in} reaches {rpc.receiver} at last"
     text = _request(rpc) + _odd_fields(rpc.request, servers[rpc.sender][0].state) if step.act else late
     old, new = servers[rpc.receiver]
-    does = ([] if rpc.reply is None else [_answer(rpc, new.state.voted_for)]) + _changes(old, new, is_receiver=True)
+    does = ([] if rpc.reply is None else [_answer(rpc, new.state)]) + _changes(old, new, is_receiver=True)
     return (f"{text}; {rpc.receiver} {listed(does)}" if does else text) + _FATES.get(step.fate, "")
 
 
@@ -175,11 +177,14 @@ def _odd_fields(request: Any, sender: State) -> str:
     return "".join(f", with {name}={value}" for name, value in fields.items() if shown.get(name, value) != value)
 
 
-def _answer(rpc: Rpc, voted_for: Optional[str]) -> str:
+def _answer(rpc: Rpc, receiver: State) -> str:
     term = f" (it is in term {rpc.reply.term})" if rpc.reply.term != rpc.request.term else ""
     if isinstance(rpc.request, RequestVote):
-        vote = f" (it has voted for {voted_for})" if voted_for not in (None, rpc.sender) else ""
-        why = term if rpc.reply.term > rpc.request.term else vote or term
+        vote = f" (it has voted for {receiver.voted_for})" if receiver.voted_for not in (None, rpc.sender) else ""
+        candidates_end = rpc.request.last_log_term, rpc.request.last_log_index
+        is_ahead = (receiver.log.last_term, receiver.log.last_index) > candidates_end
+        log = " (its own log is more up-to-date, §5.4.1)" if is_ahead and not rpc.reply.vote_granted else ""
+        why = term if rpc.reply.term > rpc.request.term else vote or log or term
         return ("grants it" if rpc.reply.vote_granted else "denies it") + why
     if isinstance(rpc.request, InstallSnapshot):
         return ("accepts" if rpc.reply.bytes_stored is None else "rejects") + term

@@ -60,11 +60,14 @@ class CalmRuns:
         """Return the leader's place among the servers."""
         # A server may need one timeout to learn the newest term, and the very next one to win.
         turns = sorted([*range(len(self._cluster.servers))] * 2)
+        how_often = "twice"
         if self._model.bounds.changes:  # the winner may only complete its own removal, and step down (§6)
-            turns *= 2
+            turns, how_often = turns * 2, "four times"
         while not any(server.leads for server in self._cluster.servers):
             if not turns:
-                raise InvariantViolation(LIVENESS, "Each server has had its turn to time out twice, but none leads")
+                raise InvariantViolation(
+                    LIVENESS, f"Each server has had its turn to time out {how_often}, but none leads"
+                )
             place = turns.pop(0)
             self._take(*self._model.act(self._cluster, place, Act("time_out")))
             self._deliver_all()

@@ -100,6 +100,15 @@ def test_without_a_leader_the_run_shows_the_timeouts_that_start_no_election(expl
     assert "n1 times out. That changes nothing." in explore_with(edit, edit.bounds)
 
 
+@pytest.mark.parametrize(
+    ("name", "times", "says"),
+    [("the vote is never cleared", 2, "twice"), ("a removed server never runs for election", 4, "four times")],
+)
+def test_a_cluster_without_a_leader_is_said_to_time_out_as_often_as_the_run_shows(explore_with, name, times, says):
+    calm = explore_with(WRONG[name], WRONG[name].bounds).partition("the network is perfect")[2]
+    assert calm.count("n2 times out") == times and f"its turn to time out {says}, but none leads" in calm
+
+
 @pytest.mark.parametrize(("index", "claimed"), [("commit_index", 2), ("last_applied - 1", 0)])
 def test_a_snapshot_that_claims_other_entries_than_were_applied_is_named_as_the_cause(explore_with, index, claimed):
     said = explore_with(Edit("compaction.snapshot_metadata", "(state.last_applied)", f"(state.{index})"), SNAPSHOTS)
@@ -123,6 +132,7 @@ def test_a_state_machine_that_is_behind_last_applied_is_told_as_it_is(say, monke
         (WRONG["a follower forgets its vote when it hears from the leader"], "n3 accepts and forgets its vote for n1"),
         (WRONG["a follower goes back to an older leader's term"], "n3 accepts and falls back to term 1"),
         (WRONG["a denied vote is counted"], "n2 denies it (it has voted for n2); n1 becomes leader"),
+        (WRONG["a removed server never runs for election"], "denies it (its own log is more up-to-date, §5.4.1)"),
     ],
     ids=lambda each: getattr(each, "function", ""),
 )
