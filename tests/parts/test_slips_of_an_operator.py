@@ -79,7 +79,7 @@ def test_a_new_address_that_would_cost_the_majority_is_rejected(tmp_path, monkey
         started = {"a server with an empty disk": ["n2"], "two servers more": ["n4", "n5"]}.get(slip, [])
         for name in started:
             stack.enter_context(joining(tmp_path / f"new {name}", name, new[name]))
-        with pytest.raises(NotExecuted, match=f"no answer from n2 at {new['n2']}, n3, .* check the addresses"):
+        with pytest.raises(NotExecuted, match=f"no answer from n2 at {new['n2']}, n3, .* addresses, or move these"):
             client.change_members(Change.SET, [f"{name}={new[name]}" for name in sorted({*cluster, *started})])
         assert client.execute(b"count") == b"2"
 

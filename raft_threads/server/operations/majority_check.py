@@ -123,7 +123,9 @@ class MajorityCheck:
         if self._monitor.now() >= self._deadline and suspects.isdisjoint(down):
             return f"the cluster has not changed: the time was up before {', '.join(down)} answered"
         silent = [f"{server} at {new_address[server]}" if server in new_address else server for server in down]
-        advice = "check the addresses" if new_address.keys() & down else f"first start or remove {', '.join(down)}"
+        advice = f"first start or remove {', '.join(down)}"
+        if new_address.keys() & down:
+            advice = "check the addresses, or move these servers first, or one at a time"
         return (
             f"the cluster has not changed: with no answer from {', '.join(silent)}, no majority of "
             f"{', '.join(lacking.servers)} would be running; {advice}"
