@@ -37,6 +37,7 @@ from raft_threads.messages import AppendEntriesReply
 from raft_threads.server.events.environment import Crashed, LinksCut, LinksHealed
 from raft_threads.server.events.events import EntriesDeleted, ReplySent
 from raft_threads.server.events.trace import TraceWriter, read_trace
+from raft_threads.server.storage.interface import StorageError
 from raft_threads.server.system.signals import ALL_SIGNALS
 from raft_threads.timing import Timing
 
@@ -168,6 +169,15 @@ def test_the_story_goes_on_when_the_first_leader_is_deposed(monkeypatch: pytest.
     play("story")
 
 
+def test_a_server_that_fails_ends_the_scenario_with_its_reason(say, monkeypatch: pytest.MonkeyPatch) -> None:
+    def fail(*arguments: object) -> None:
+        raise StorageError("the disk is full")
+
+    monkeypatch.setattr("raft_threads.server.storage.file_storage.FileStorage.save", fail)
+    code, out, _ = say("run_demo.py story --pace fast")
+    assert code == 1 and re.search(r"FAILED .* n\d has stopped: the disk is full$", " ".join(out.split())), out
+
+
 def test_the_story_explains_its_notation_once_and_before_it_uses_it() -> None:
     """What the 1 in `[1 no-op]` is, what a no-op is, and why the first entry that is applied is entry 2."""
     printed = " ".join(play("story").split())
@@ -211,7 +221,7 @@ def test_each_scenario_has_a_help_of_its_own(capsys: pytest.CaptureFixture[str])
         with pytest.raises(SystemExit, match="0"):
             main([name, "--help"])
         usage, description, *rest = (" ".join(part.split()) for part in capsys.readouterr().out.split("\n\n"))
-        assert usage.startswith(f"usage: run_demo.py {name} [") and len(description.split()) > 25
+        assert usage.startswith(f"usage: run_demo.py {name} [") and scenario.about, "its record needs an `about`"
         assert f"{scenario.fewest_servers} to 9 (default: {scenario.servers})" in rest[0] and "Read: " in rest[1]
         descriptions.add(description)
     assert len(descriptions) == len(SCENARIOS)
