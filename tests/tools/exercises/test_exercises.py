@@ -283,9 +283,12 @@ def test_what_python_would_run_correctly_is_green(edit: tuple[str, str], monkeyp
         ("    __import__('os')._exit(0)\n", "it has ended early"),
         ("    __import__('pytest').exit('done', 0)\n", "only 0 of "),
         ("    return True\nexit()\n", "in `exit()`, SystemExit"),
+        ("    while log is not None: pass\n", ": while log is not None: pass\n         your function does not return"),
     ],
 )
 def test_a_function_that_ends_in_another_way_is_red(body: str, says: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("FORCE_COLOR", "1")
+    monkeypatch.setattr(run_tests, "MOST_FAILURES", 1)
     passed, said = said_of(body, monkeypatch)
     assert not passed and ": RED, " in said and says in said, said
 

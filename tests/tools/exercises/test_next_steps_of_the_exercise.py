@@ -135,3 +135,11 @@ def test_a_mistake_that_a_figure_meets_is_one_line_before_the_command_that_finds
     code, _, err = run(say, tmp_path, "figure-5")
     mistake, advice = err.splitlines()
     assert code == 1 and says in mistake and " exercise check " in advice
+
+
+def test_q_at_a_breakpoint_ends_a_figure_without_a_traceback(tmp_path):
+    text = SOLVED.replace("    me.current_term += 1\n", "    breakpoint()\n    me.current_term += 1\n")
+    (tmp_path / "raft.py").write_text(text, encoding="utf-8")
+    command = [sys.executable, ROOT / "run_demo.py", "exercise", "run", tmp_path, "figure-8"]
+    ended = subprocess.run(command, input="q\ny\n", capture_output=True, text=True, errors="replace")
+    assert "(Pdb)" in ended.stdout and ended.returncode != 0 and "Traceback" not in ended.stderr

@@ -10,17 +10,22 @@ from __future__ import annotations
 import ast
 import json
 import os
+import sys
 import traceback
 from collections.abc import Iterable
+from contextlib import AbstractContextManager, ExitStack
 from importlib import import_module
 from operator import attrgetter
 from pathlib import Path
-from types import FunctionType, ModuleType
+from types import FrameType, FunctionType, ModuleType
 from typing import Any, Callable
 
 from raft_threads.learn.exercises.exercise import Exercise, functions_in, missing_in, read_source
 from raft_threads.learn.exercises.rule_or_module.scratch_copy import exercise_in
 from raft_threads.learn.exercises.section_5.checked_calls import place_of
+from raft_threads.learn.exercises.section_5.watchdog import PATIENCE
+from raft_threads.learn.simulation.debuggers import stack_of
+from raft_threads.learn.simulation.watchdog import INTERVAL, DoesNotReturn, interrupt, watching
 from raft_threads.state import State
 
 # `exercise check` sets this variable of the environment to the file from which it will read the `Results`.
@@ -45,21 +50,39 @@ def pytest_configure(config: Any) -> None:
     directory = config.getoption("--written")
     for former, (record, name) in FORMER_FIELDS.items():
         setattr(State, former, forwarded(record, name))
-    if RESULTS in os.environ:
-        config.pluginmanager.register(Results(Path(os.environ[RESULTS])))
     exercise = exercise_in(directory)
+    path = str(directory / exercise.path)
     try:
         WrittenFunctions(exercise, directory)
     except (Exception, SystemExit) as error:
-        place = place_of(error, str(directory / exercise.path))
-        raise pytest.UsageError(f"{place}{type(error).__name__}: {error}") from error
+        raise pytest.UsageError(f"{place_of(error, path)}{type(error).__name__}: {error}") from error
+    if RESULTS in os.environ:
+        config.pluginmanager.register(Results(Path(os.environ[RESULTS]), path))
+    watchdog = ExitStack()
+    config.add_cleanup(watchdog.close)
+    watchdog.enter_context(ending_endless_loops(path))
+
+
+def ending_endless_loops(path: str) -> AbstractContextManager[None]:
+    """During the block, raise DoesNotReturn in a function of the file `path` that takes seconds."""
+
+    def outermost_calls() -> dict[int, FrameType]:
+        stacks = {thread: stack_of(frame) for thread, frame in sys._current_frames().items()}
+        return {thread: each for thread in stacks for each in stacks[thread] if each.f_code.co_filename == path}
+
+    def is_stuck(thread: int, looks: int) -> None:
+        if looks * INTERVAL >= PATIENCE:
+            interrupt(thread, DoesNotReturn)
+
+    return watching(outermost_calls, is_stuck)
 
 
 class Results:
     """Notes what pytest reports of each test, and writes that to a file at the end."""
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path, learners_file: str) -> None:
         self._path = path
+        self._learners_file = learners_file
         self._test = self._called = self._breakpoint_in = ""
         self._passed = 0
         self._failures: dict[str, str] = {}
@@ -76,10 +99,14 @@ class Results:
             self._passed += 1
 
     def pytest_exception_interact(self, node: Any, call: Any) -> None:
-        """Note the line of the test that has failed, and why."""
-        lines = [each.line or "" for each in traceback.extract_tb(call.excinfo.tb) if each.name.startswith("test_")]
+        """Note the line of the test that has failed, the learner's line if the error comes from there, and why."""
+        frames = traceback.extract_tb(call.excinfo.tb)
+        in_test = [str(each.line) for each in frames if each.name.startswith("test_")]
+        in_rule = [f"your line {each.lineno}: {each.line}" for each in frames if each.filename == self._learners_file]
         reason = call.excinfo.exconly(tryshort=True).partition("\n")[0]
-        self._failures[node.nodeid] = "\n".join([*lines[:1], reason])
+        if isinstance(call.excinfo.value, DoesNotReturn):
+            reason = "your function does not return"
+        self._failures[node.nodeid] = "\n".join([*in_test[:1], *in_rule[-1:], reason])
 
     def pytest_enter_pdb(self) -> None:
         self._breakpoint_in = self._breakpoint_in or self._test

@@ -84,7 +84,7 @@ def print_failures(failures: dict[str, str], out: TextIO) -> None:
 def story_of_a_run(directory: Path) -> str:
     """Return the story of a run that goes wrong with a learner's module, and the function to blame; or nothing."""
     command = [sys.executable, "-m", SEARCH, str(directory.resolve())]
-    with suppress(subprocess.TimeoutExpired):  # an endless loop: then the failed test must do
+    with suppress(subprocess.TimeoutExpired):  # then the failed test must do
         return run_process(command, SEARCH_PATIENCE).stdout
     return ""
 
@@ -144,7 +144,8 @@ def lines_to_type(python: str, directory: Path, *arguments: str) -> str:
 def run(python: str, directory: Path, tests: Sequence[str]) -> Outcome:
     """Run `tests` with the functions in `directory`."""
     environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
-    options = ["-m", "not soak and not beyond_the_paper", "-p", "no:cacheprovider", "--color=no", "--tb=no"]
+    environment["PY_COLORS"] = "0"  # we may quote one of its errors
+    options = ["-m", "not soak and not beyond_the_paper", "-p", "no:cacheprovider", "--tb=no"]
     options += [f"--maxfail={MOST_FAILURES}", "--processes=1"]  # always the same failures, in the same order
     command = pytest_with(python, directory, *options, *tests)
     with TemporaryDirectory() as folder:

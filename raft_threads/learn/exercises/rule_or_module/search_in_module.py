@@ -13,7 +13,11 @@ from pathlib import Path
 
 from raft_threads.cli.docstrings import docstring_of
 from raft_threads.learn.exercises.exercise import functions_of
-from raft_threads.learn.exercises.rule_or_module.pytest_plugin import WrittenFunctions, function_in
+from raft_threads.learn.exercises.rule_or_module.pytest_plugin import (
+    WrittenFunctions,
+    ending_endless_loops,
+    function_in,
+)
 from raft_threads.learn.exercises.rule_or_module.scratch_copy import exercise_in
 from raft_threads.learn.exercises.section_5.check_stages import accusation, told
 from raft_threads.learn.exercises.section_5.schedules import SCHEDULES
@@ -23,7 +27,8 @@ from raft_threads.learn.exercises.section_5.search import first_trouble, functio
 def main(directory: Path) -> None:
     """Print the story of the first run that goes wrong, but not what the learner's functions print in all the runs."""
     with open(os.devnull, "w", encoding="utf-8") as nowhere, redirect_stdout(nowhere):
-        lines = _story(directory)
+        with ending_endless_loops(str(directory / exercise_in(directory).path)):
+            lines = _story(directory)
     sys.stdout.writelines(f"{line}\n" for line in lines)
 
 

@@ -23,6 +23,7 @@ from raft_threads.learn.exercises.section_5.checked_calls import Functions, Mist
 from raft_threads.learn.exercises.section_5.raft_file import NAME, RaftFile, blank, stages
 from raft_threads.learn.exercises.section_5.raft_file import SOLUTION as SOLVED
 from raft_threads.learn.rules.rule import replaced
+from raft_threads.learn.simulation.pdb_in_threads import debugger_of_this_thread
 from raft_threads.server.safeguards.impossible_messages import SafetyViolation
 
 RAFT, CHECK, RUN, SOLUTION = "raft", "check", "run", "solution"
@@ -88,6 +89,7 @@ def run(directory: Path, command: Sequence[str]) -> int:
             )
     functions = Functions(RaftFile(directory))
     functions.use(functions.file.written)
+    is_in_pdb = debugger_of_this_thread() is not None
     try:
         with ExitStack() as stack:
             stack.enter_context(functions.watchdog.on_duty())
@@ -95,6 +97,10 @@ def run(directory: Path, command: Sequence[str]) -> int:
             stack.enter_context(replaced(cluster, "PROGRAM", ["-m", __package__, str(directory.resolve())]))
             stack.enter_context(replaced(hints, "WORDS_BEFORE", {command[0]: ("exercise", RUN, str(directory))}))
             return main_of_demo(list(command))
+    except BdbQuit as error:
+        if is_in_pdb:
+            raise  # otherwise pdb would start the program again
+        raise ExerciseError("stopped in the debugger") from error
     except (Mistake, InvariantViolation, SafetyViolation) as error:
         if not isinstance(error, Mistake):  # the bridge has printed that
             print(str(error).partition("\n")[0], file=sys.stderr)

@@ -131,7 +131,7 @@ class Server:
         elif name in ("_state", "votes", "log"):
             super().__setattr__(name, value)
         else:
-            raise AttributeError(f"`me` has no {name} to set; Figure 2 needs only {', '.join(sorted(SHARED))}")
+            raise AttributeError(f"`me` has no {name} to set; you need only {', '.join(sorted(SHARED))}, log and votes")
 
     @property
     def log(self) -> Log:
