@@ -328,8 +328,8 @@ def test_the_moves_of_a_puzzle_lose_a_property_only_without_its_rule(puzzle: Puz
                 played.go_to(time)
                 assert played.now == time
                 played.act(*act)
-            played.go_to(played.now + 100_000)
-        lost[without] = [each["lost_property"] for each in played.moments.told if "lost_property" in each]
+            played.go_to(played.now + 200_000)
+        lost[without] = [each for each in played.moments.told if "lost_property" in each]
     assert lost[puzzle.rule] and not lost[""] and 2 <= len(puzzle.moves) <= 5
 
 

@@ -9,6 +9,7 @@ import sys
 import urllib.parse
 from collections.abc import Iterator
 from contextlib import closing
+from itertools import takewhile
 from pathlib import Path
 from typing import Any
 
@@ -18,6 +19,7 @@ from processes import ROOT
 
 from raft_threads.learn.lab import site_address
 from raft_threads.learn.lab.command import main
+from raft_threads.learn.lab.puzzles import PUZZLES, Move, Puzzle
 from raft_threads.learn.lab.run import Run
 from raft_threads.learn.lab.settings import Settings
 
@@ -28,6 +30,7 @@ LEADER = "[data-role=leader]"
 LOGS = """[...document.querySelectorAll('[data-log]')].map(
   log => [...log.querySelectorAll('[data-term]')].map(entry => entry.dataset.term).join(''))"""
 SIZES = [(1280, 800), (1000, 640), (960, 540), (800, 500), (390, 844)]
+LAPTOPS = [(1366, 650), (1440, 790)]
 
 
 @pytest.fixture(scope="module")
@@ -307,19 +310,151 @@ def test_a_reader_breaks_a_rule_by_hand(page: Browser, url: str) -> None:
     assert "do no harm" in page.ask("document.querySelector('.puzzle').textContent")
 
 
-@pytest.mark.soak
-def test_hints_play_figure_8_without_its_rule(page: Browser, url: str) -> None:
-    """Each makes the next move, until a committed entry is lost."""
+# Puzzles
+
+each_puzzle = pytest.mark.parametrize("puzzle", PUZZLES, ids=lambda puzzle: puzzle.rule)
+PROMISE = "to see which property is violated"
+TICKS = "document.querySelectorAll('.puzzle .done').length"
+# Longer than any election timeout, and than any pause between two hints (microseconds).
+LONG_WAIT = 1_000_000
+
+
+def begin_puzzle(page: Browser, url: str, puzzle: Puzzle) -> None:
+    """Choose a puzzle in the menu, on a small laptop."""
+    page.resize(*LAPTOPS[0])
     pause_at(page, url, 1)
     page.click("[data-menu=puzzles]")
-    page.click("[data-item=puzzle-6] button")
-    for count in range(1, 6):
-        page.until("document.querySelector('[data-server=S1]') && document.querySelector('[data-do=hint]')")
+    page.click(f"[data-item=puzzle-{PUZZLES.index(puzzle) + 1}] button")
+    page.until(f"document.querySelector('[data-do=hint]') && document.body.dataset.time == {puzzle.begins}")
+    page.until(f"document.querySelectorAll('[data-server]').length == {puzzle.run.get('servers', 5)}")
+
+
+def card(page: Browser) -> str:
+    """Return what the puzzle's card says."""
+    said: str = page.ask("document.querySelector('.puzzle').innerText")
+    return said
+
+
+def is_won(page: Browser) -> bool:
+    """Return whether the page shows a violation."""
+    return bool(page.ask("document.body.dataset.lost"))
+
+
+def press_and_wait(page: Browser, key: str) -> None:
+    """Press a key, and wait until the cluster has answered."""
+    shown = "document.body.dataset.time + document.querySelector('h1').textContent"
+    before = page.ask(shown)
+    page.press(key)
+    page.until(f"{shown} != {json.dumps(before)}")
+
+
+def make(page: Browser, move: Move) -> None:
+    """Do what the words of a move say, with mouse and keys."""
+    name, *arguments = move.act
+    if arguments:
+        server = f"[data-server={arguments[-1]}]"
+        page.click("[data-role=follower]" if "follower" in move.text else server)
+    key = {"timeout": "t", "cut-off": "x", "heal": "h", "put": "w", "crash": "c", "restart": "c"}[name]
+    press_and_wait(page, key)
+    while "its term is the highest" in move.text and not has_highest_term(page, arguments[-1]):
+        press_and_wait(page, key)
+
+
+def has_highest_term(page: Browser, server: str) -> bool:
+    """Return whether all other servers are in earlier terms."""
+    servers = "[...document.querySelectorAll('[data-server]')]"
+    terms = dict(page.ask(f"{servers}.map(({{ dataset }}) => [dataset.server, +dataset.term])"))
+    return bool(terms.pop(server) > max(terms.values()))
+
+
+def wait_long(page: Browser, url: str) -> None:
+    """Go on to a later moment, or to a violation. A link gets there exactly, however busy the machine is."""
+    address = page.ask("document.querySelector('[data-do=link]').click(), location.hash")
+    link = json.loads(urllib.parse.unquote(address[1:]))
+    link.update(time=link["time"] + LONG_WAIT, count=None)
+    page.open(f"{url}#{urllib.parse.quote(json.dumps(link))}")
+    page.until(f"document.body?.dataset.time == {link['time']} || document.body?.dataset.lost")
+
+
+def play_until_won(page: Browser) -> None:
+    """Click "Play", and wait for a violation."""
+    for key in "++ ":
+        page.press(key)
+    page.until("document.body.dataset.lost")
+
+
+def win_by_hints(page: Browser, puzzle: Puzzle) -> None:
+    """Ask for hints until the card promises a violation, and see it come."""
+    times = [move.time + 1 for move in puzzle.moves]
+    for _ in puzzle.moves:
+        if PROMISE not in card(page):
+            page.click("[data-do=hint]")
+            page.until(f"{times}.includes(+document.body.dataset.time)")
+            times = times[times.index(page.ask("+document.body.dataset.time")) + 1 :]
+    assert PROMISE in card(page)
+    play_until_won(page)
+
+
+@each_puzzle
+def test_hints_solve_a_puzzle_and_tick_a_move_once_it_has_had_its_effect(
+    page: Browser, url: str, puzzle: Puzzle
+) -> None:
+    begin_puzzle(page, url, puzzle)
+    for count, move in enumerate(puzzle.moves, 1):
+        assert PROMISE not in card(page)
         page.click("[data-do=hint]")
-        page.until(f"document.querySelectorAll('.puzzle .done').length == {count}")
-        assert page.ask("document.body.dataset.playing") == "false"
-    page.press(" ")
-    page.until("document.body.dataset.lost == 'Leader Completeness'")
+        page.until(f"document.querySelectorAll('.puzzle li').length == {count}")
+        assert page.ask(TICKS) == count - bool(move.effects)
+        assert ("Time must pass now" in card(page)) == (bool(move.effects) and count < len(puzzle.moves))
+    assert PROMISE in card(page)
+    play_until_won(page)
+
+
+@each_puzzle
+def test_moves_that_are_all_made_in_the_pause_get_no_promise(page: Browser, url: str, puzzle: Puzzle) -> None:
+    """The ticks end before the first move that needs time. If no violation comes, hints still lead to one."""
+    begin_puzzle(page, url, puzzle)
+    for move in puzzle.moves:
+        make(page, move)
+    instant = len(list(takewhile(lambda move: not move.effects, puzzle.moves)))
+    assert page.ask(TICKS) == instant and PROMISE not in card(page)
+    assert ("You went on before" in card(page)) == (instant < len(puzzle.moves) - 1)
+    wait_long(page, url)
+    assert is_won(page) or instant < len(puzzle.moves)
+    if not is_won(page):
+        assert page.ask(TICKS) == instant
+        win_by_hints(page, puzzle)
+
+
+@each_puzzle
+def test_a_reader_who_waits_long_wherever_the_card_allows_it_wins(page: Browser, url: str, puzzle: Puzzle) -> None:
+    begin_puzzle(page, url, puzzle)
+    for count, move in enumerate(puzzle.moves):
+        if move.too_late:
+            while page.ask(TICKS) < count:
+                press_and_wait(page, ".")
+        else:
+            wait_long(page, url)
+        assert page.ask(TICKS) == count
+        assert ("can’t wait" in card(page)) == bool(move.too_late)
+        make(page, move)
+    assert "That was the last move" in card(page)
+    play_until_won(page)
+
+
+@each_puzzle
+def test_a_reader_who_waits_long_after_every_move_wins_or_is_led_back(page: Browser, url: str, puzzle: Puzzle) -> None:
+    """The card names the event that came first, and ticks no move after it."""
+    begin_puzzle(page, url, puzzle)
+    in_time = list(takewhile(lambda move: not move.too_late, puzzle.moves))
+    for move in puzzle.moves[: len(in_time) + 1]:
+        make(page, move)
+        wait_long(page, url)
+    assert is_won(page) or in_time != puzzle.moves
+    if not is_won(page):
+        assert re.search(f"had to come before this: “{puzzle.moves[len(in_time)].too_late}", card(page))
+        assert page.ask(TICKS) == len(in_time)
+        win_by_hints(page, puzzle)
 
 
 # The page itself

@@ -13,7 +13,8 @@ from web_site import HAS_PYODIDE, served
 
 from raft_threads.learn.lab import site_address
 from raft_threads.learn.lab.engine import Engine
-from raft_threads.learn.site.puzzles import BEGINS, END, MOVES, RULE, SETTINGS, SOLUTION, TURN, as_drawn, play
+from raft_threads.learn.lab.puzzles import PUZZLES
+from raft_threads.learn.site.puzzles import BEGINS, END, MOVES, RULE, SETTINGS, SOLUTION, TURN, as_drawn, link_to, play
 
 pytestmark = pytest.mark.timeout(300)
 WITH_THE_RULE = "034 with the rule"
@@ -111,3 +112,16 @@ def test_the_lab_runs_a_cluster_in_the_browser(page: Browser) -> None:
     page.until("document.querySelector('[data-role=down]')", timeout=200)  # Python loads
     page.press("+")
     page.until("document.querySelector('[data-role=leader]')?.dataset.term > 1")
+
+
+@pytest.mark.skipif(not HAS_PYODIDE and not IS_INSTALLED, reason="no Pyodide: npm install pyodide, and set PYODIDE")
+def test_the_puzzle_that_the_front_page_links_to_is_solved_by_its_hints(page: Browser) -> None:
+    """As in the local lab, a move is ticked once it has had its effect."""
+    page.open(f"{page.home}lab.html{link_to(1)}")
+    page.until(f"document.body?.dataset.time == {PUZZLES[1].begins}", timeout=200)  # Python loads
+    for count, move in enumerate(PUZZLES[1].moves, 1):
+        page.click("[data-do=hint]")
+        page.until(f"document.querySelectorAll('.puzzle li').length == {count}")
+        assert page.ask("document.querySelectorAll('.puzzle .done').length") == count - bool(move.effects)
+    page.press(" ")
+    page.until("document.body.dataset.lost == 'Leader Completeness'")

@@ -5,44 +5,85 @@ import { html } from "./drawing.js";
 export class Puzzle {
   // `all` are those of puzzles.py. `acts` has what the buttons do: begin(run, acts, place), open(number), leaveOut(rule).
   constructor(all, number, acts) {
-    Object.assign(this, { ...all[number], number, count: all.length, acts });
+    Object.assign(this, { ...all[number], number, count: all.length, acts, progress: { made: 0, done: 0 } });
   }
 
   begin() {
     this.acts.begin({ ...this.run, without: this.rule }, this.given, { time: this.begins });
   }
 
-  // How many of the first moves the reader has made, or has been shown.
-  made(played) {
-    const isMade = ({ act }, index) => JSON.stringify(played[this.given.length + index]?.slice(1)) === JSON.stringify(act);
-    const other = this.moves.findIndex((move, index) => !isMade(move, index));
-    return other < 0 ? this.moves.length : other;
+  // The sentences of the events that the reader has seen: those before the first move, then those after each move.
+  stretches({ moments, count }) {
+    const stretches = [[]];
+    for (const { t, act, s, what } of moments.slice(0, count)) {
+      if (act > this.given.length) stretches.push([]);
+      else if (what && t >= this.begins) stretches.at(-1).push(s ? `${s} ${what}` : what);
+    }
+    return stretches;
+  }
+
+  // How many of the first moves the reader has `made`, and how many are `done`: they had their effects before the next
+  // move came. `late` is the event that the next move had to prevent; `isHasty` says that it came too early instead.
+  follow({ acts: played, story }) {
+    const stretches = this.stretches(story);
+    const total = stretches.length - 1;
+    for (const [index, { act, effects, too_late: tooLate }] of this.moves.entries()) {
+      const late = tooLate && stretches[index].find((event) => event.match(tooLate));
+      if (late || index === total) return { made: index, done: index, late };
+      const events = stretches.slice(0, index + 2).flat();
+      const hasWorked = effects.every((effect) => events.some((event) => event.match(effect)));
+      const [, ...own] = played[this.given.length + index];
+      // The same effects may need another server than in the hints, because another one has won an election.
+      const isAsGood = own[0] === act[0] && effects.length > 0 && hasWorked;
+      if (String(own) !== String(act) && !isAsGood) return { made: index, done: index };
+      if (!hasWorked) return { made: index + 1, done: index, isHasty: total > index + 1 };
+    }
+    return { made: this.moves.length, done: this.moves.length };
+  }
+
+  // The acts of a run in which hints have made these moves.
+  actsOf(moves) {
+    return [...this.given, ...moves.map(({ time, act }) => [time, ...act])];
+  }
+
+  // What to do now. Only the run of the hints is known to violate a property, so only `isCertain` promises that.
+  advice(isCertain) {
+    const { made, done, late, isHasty } = this.progress;
+    const hint = "“Show the next move”";
+    if (isCertain) return "That was the last move. Click “Play” to see which property is violated.";
+    if (late) return `The next move had to come before this: “${late}”. Try another way, or go back with ${hint}.`;
+    if (made === this.moves.length) return `That was the last move. Click “Play”. If no property is violated, ${hint} repeats the moves at times that work.`;
+    if (isHasty) return `You went on before this move had its effect. Click “Play” to see what comes of that, or go back with ${hint}.`;
+    if (done < made) return `Time must pass now: click “Play”, and wait for the tick. Or skip ahead with ${hint}.`;
+    return this.moves[made].too_late ? "The next move can’t wait, so make it while the clock is paused." : "";
   }
 
   // Make the next move, at its time: what the reader has done besides would change its effect. Say if that was before.
   hint({ acts: played, time }) {
-    const shown = this.moves.slice(0, this.made(played) + 1);
+    const shown = this.moves.slice(0, this.progress.made + 1);
     const hasOthers = played.length - this.given.length >= shown.length;
     const isBefore = time > shown.at(-1).time + 1000;
     const back = `The run went back to ${(shown.at(-1).time / 1e6).toFixed(2)} s${hasOthers ? ", without your other moves" : ""}.`;
     this.told = { total: shown.length, text: hasOthers || isBefore ? back : "" };
-    const acts = [...this.given, ...shown.map(({ time, act }) => [time, ...act])];
-    this.acts.begin({ ...this.run, without: this.rule }, acts, { time: shown.at(-1).time + 1 });
+    this.acts.begin({ ...this.run, without: this.rule }, this.actsOf(shown), { time: shown.at(-1).time + 1 });
   }
 
   draw(player, rule) {
     const { acts: played, run } = player;
-    const [made, total] = [this.made(played), played.length - this.given.length];
-    const isOver = made === this.moves.length;
-    const text = [this.told?.total === total && this.told.text, isOver && "That was the last move. Click “Play” to see which property is violated."];
+    // While a hint's run is on its way to the page, there are no events to follow.
+    if (!player.place) this.progress = this.follow(player);
+    const { made, done } = this.progress;
+    const total = played.length - this.given.length;
+    const isCertain = made === this.moves.length && String(played) === String(this.actsOf(this.moves));
+    const text = [this.told?.total === total && this.told.text, this.advice(isCertain)];
     const playing = () => [
-      html("p", {}, "You can crash servers, disconnect them, drop messages, and let servers time out."),
-      html("ol", { class: "beats" }, this.moves.slice(0, made).map(({ text }) => html("li", { class: "done" }, text))),
+      html("p", {}, "You can crash servers, disconnect them, drop messages, and let servers time out. Messages travel only while the clock runs, so time must pass between some moves."),
+      html("ol", { class: "beats" }, this.moves.slice(0, made).map(({ text }, index) => html("li", { value: index + 1, class: index < done ? "done" : "here" }, text))),
       html("p", { class: "told" }, text.filter(Boolean).join(" ")),
       html(
         "div",
         { class: "acts" },
-        html("button", { "data-do": "hint", disabled: isOver, onclick: () => this.hint(player) }, "Show the next move"),
+        html("button", { "data-do": "hint", disabled: isCertain, onclick: () => this.hint(player) }, "Show the next move"),
         html("button", { "data-do": "again", onclick: () => this.begin() }, "Start again"),
         html("small", {}, `${total} ${total === 1 ? "move" : "moves"} so far. It can be done in ${this.moves.length}.`),
       ),
@@ -52,7 +93,7 @@ export class Puzzle {
       html("div", { class: "acts" }, html("button", { onclick: () => this.acts.leaveOut(this.rule) }, "Leave it out again"), this.next()),
     ];
     const title = [html("p", { class: "steps" }, `Break it yourself: ${this.number + 1} of ${this.count}`), html("h2", {}, this.question)];
-    return { key: `${this.rule} ${run.without} ${made} ${total} ${text}`, make: () => [title, run.without ? playing() : safe()] };
+    return { key: `${this.rule} ${run.without} ${made} ${done} ${total} ${text}`, make: () => [title, run.without ? playing() : safe()] };
   }
 
   // What the reader can do once the property is lost.
