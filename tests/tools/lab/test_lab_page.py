@@ -457,6 +457,22 @@ def test_a_reader_who_waits_long_after_every_move_wins_or_is_led_back(page: Brow
         win_by_hints(page, puzzle)
 
 
+@each_puzzle
+def test_on_a_laptop_the_wheel_reaches_the_last_card_of_a_solved_puzzle(
+    page: Browser, url: str, puzzle: Puzzle
+) -> None:
+    """That card has the rule's code and the events."""
+    acts = [*puzzle.given, *([move.time, *move.act] for move in puzzle.moves)]
+    open_at(page, url, acts[-1][0] + 200_000, acts, **puzzle.run, without=puzzle.rule)
+    page.until("document.body.dataset.lost")
+    for size in LAPTOPS:
+        page.resize(*size)
+        side = box_of(page, "aside")
+        page.mouse("mouseWheel", side["x"] + 50, side["y"] + 10, deltaX=0, deltaY=5000)
+        last = "document.querySelector('.grow').getBoundingClientRect()"
+        page.until(f"{last}.bottom <= {side['bottom']} && {last}.right <= innerWidth && {last}.height >= 200")
+
+
 # The page itself
 
 
