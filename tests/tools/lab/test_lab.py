@@ -333,6 +333,19 @@ def test_the_moves_of_a_puzzle_lose_a_property_only_without_its_rule(puzzle: Puz
     assert lost[puzzle.rule] and not lost[""] and 2 <= len(puzzle.moves) <= 5
 
 
+def test_no_thread_is_said_to_wait_for_a_numbered_condition() -> None:
+    """A client's thread waits on one for its write, and the disk's thread while a snapshot is saved."""
+    with closing(Run(Settings(servers=3))) as played:
+        played.go_to(300_000)
+        played.act("snapshot", "n2")
+        played.go_to(305_000)
+        played.act("put", "x", "1", "n2")
+        played.go_to(400_000)
+    texts = {text for moment in played.moments.told for text in moment.get("threads", {}).values() if text}
+    assert not [text for text in texts if "condition" in text]
+    assert {"waits for the outcome of a client's request", "waits until no other thread uses the disk"} <= texts
+
+
 @pytest.mark.parametrize("name", ["figure-9", "figure-11", "story"])
 def test_a_server_can_crash_in_a_figure_that_is_taken_over(name: str) -> None:
     """The figure's own notes ended the run."""

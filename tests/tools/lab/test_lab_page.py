@@ -153,6 +153,17 @@ def test_a_click_on_an_event_shows_its_rule_and_its_code(page: Browser, url: str
     page.until("document.querySelector('.event-part').textContent.includes('b raft_threads/election.py:')")
 
 
+def test_a_leaders_threads_say_in_full_what_they_wait_for(page: Browser, url: str) -> None:
+    """Half of a sentence would be about a candidate. And a leader has no election timeout to wait for."""
+    page.resize(*LAPTOPS[0])
+    pause_at(page, url, 300_000)
+    chosen_leader(page)
+    page.until("document.querySelector('.threads')")
+    text = page.ask("document.querySelector('.threads').innerText")
+    assert "a leader's new entries or next heartbeat" in text and "election timeout elapses" not in text
+    assert page.ask("[...document.querySelectorAll('.threads dd')].every(dd => dd.scrollWidth <= dd.clientWidth)")
+
+
 # Acting
 
 
