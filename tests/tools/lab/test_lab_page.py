@@ -484,6 +484,50 @@ def test_on_a_laptop_the_wheel_reaches_the_last_card_of_a_solved_puzzle(
         page.until(f"{last}.bottom <= {side['bottom']} && {last}.right <= innerWidth && {last}.height >= 200")
 
 
+# The tour
+
+
+def test_the_tour_explains_the_no_op_and_shows_a_write_on_each_side_of_a_partition(page: Browser, url: str) -> None:
+    """The button says which server gets the write. Only that of the majority is committed."""
+
+    def ticks(count: int) -> None:
+        page.until(f"document.querySelectorAll('.tour .done').length == {count}")
+
+    def next_step(after: int) -> None:
+        ticks(after)
+        page.click("[data-do=next]")
+        ticks(0)
+
+    def write_to(server: str) -> None:
+        page.until(f"document.querySelector('[data-do=put]').textContent.includes(' to {server}')")
+        page.click("[data-do=put]")
+
+    page.open(url)
+    page.until("document.body.dataset.waiting == 'true'")
+    for key in "++ ":
+        page.press(key)
+    next_step(after=3)
+    assert "no-op" in page.ask("document.querySelector('.tour').innerText")
+    page.until("document.querySelector('[data-index=\"1\"]')?.innerText.includes('no-op')")
+    write_to("n2")
+    next_step(after=2)
+    chosen_leader(page)
+    page.press("c")
+    next_step(after=2)
+    old = chosen_leader(page)
+    page.press("x")
+    page.until(f"document.querySelectorAll('{LEADER}').length == 2")
+    ticks(1)
+    write_to(old)
+    ticks(2)
+    new = page.ask(f"document.querySelector('{LEADER}[aria-pressed=false]').dataset.server")
+    page.click(f"[data-server={new}]")
+    write_to(new)
+    ticks(3)
+    committed = "document.querySelector('[data-log=%s] [title*=\"%s\"]').dataset.committed"
+    assert [page.ask(committed % write) for write in ((old, "y=2"), (new, "z=3"))] == ["false", "true"]
+
+
 # The page itself
 
 
@@ -607,6 +651,16 @@ def test_a_figure_about_logs_gives_them_the_large_space(page: Browser, url: str,
     page.resize(390, 800)
     assert box_of(page, ".log-card")["bottom"] < min(box_of(page, "footer")["top"], box_of(page, ".ring")["top"])
     page.resize(390, 1000)
+    assert page.ask(OVERLAPS) == []
+
+
+@pytest.mark.parametrize("width", [900, 1101, 1251])
+def test_all_buttons_for_a_disconnected_server_fit(page: Browser, url: str, width: int) -> None:
+    """That is when there are most of them."""
+    page.resize(width, 800)
+    pause_at(page, url, 400_000, [[300_000, "cut-off", "n2"]])
+    chosen_leader(page)
+    page.until("!document.querySelector('.server-acts').hidden")
     assert page.ask(OVERLAPS) == []
 
 

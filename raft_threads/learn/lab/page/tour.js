@@ -1,6 +1,7 @@
 // The first minute: six short steps, each done by the reader. It waits for the cluster; the cluster never waits for it.
 
 import { html } from "./drawing.js";
+import { isCommitted } from "./state.js";
 
 const roles = (state, role) => state.names.filter((name) => state.servers[name].role === role);
 const leaderOf = (state) => roles(state, "leader").sort((one, other) => state.servers[other].term - state.servers[one].term)[0];
@@ -9,6 +10,13 @@ const written = (state) => {
   const leader = state.servers[leaderOf(state)];
   return leader?.log.filter(({ text, index }) => text.includes("=") && index <= leader.commit).length ?? 0;
 };
+// A leader that can reach no other server.
+const loneLeader = (state) => roles(state, "leader").find((name) => state.cut.filter(([from]) => from === name).length === state.names.length - 1);
+// The writes that a leader has taken in its own term.
+function ownWrites(state, name) {
+  const leader = state.servers[name];
+  return leader?.log.filter(({ text, term }) => text.includes("=") && term === leader.term) ?? [];
+}
 
 // Each step has beats: what to do or see, and how one can tell that it is done. `then` is the state when the step began.
 const STEPS = [
@@ -24,8 +32,8 @@ const STEPS = [
   },
   {
     title: "Write a value",
-    text: "A client's command becomes an entry of the leader's log.",
-    read: "§5.3",
+    text: "A client's command becomes an entry of the leader's log. Entry 1 is not yours: each new leader first commits a no-op, an entry without a command, to learn which earlier entries are committed.",
+    read: "§5.3, §8",
     beats: [
       ["Click “Write”, at the bottom right.", (state, then) => state.clients.size > then.clients || written(state) > then.written],
       ["The leader sends the entry to the others. Once a majority stores it, it is committed.", (state, then) => written(state) > then.written],
@@ -43,10 +51,18 @@ const STEPS = [
   {
     title: "Disconnect the leader",
     text: "A leader without a majority can't commit anything.",
+    ifFew: " In a cluster this small, restart the crashed server first, or else the others are not a majority either.",
     read: "§5.2",
     beats: [
-      ["Choose the new leader, and click “Disconnect”.", (state) => state.cut.length],
-      ["Write again. The servers on the other side elect a leader, and only they commit.", (state, then) => leaderOf(state) !== then.leader],
+      ["Choose the new leader, and click “Disconnect”.", loneLeader],
+      [
+        "Keep it chosen, and click “Write”. The entry stays dashed: it is not committed.",
+        (state) => ownWrites(state, loneLeader(state)).some((entry) => !isCommitted(state, entry)),
+      ],
+      [
+        "The majority elects another leader. Choose that one, and click “Write”. This entry is committed.",
+        (state, then, tour) => tour.done >= 2 && leaderOf(state) !== loneLeader(state) && ownWrites(state, leaderOf(state)).some((entry) => isCommitted(state, entry)),
+      ],
     ],
   },
   {
@@ -55,7 +71,7 @@ const STEPS = [
     read: "§5.3, §5.5",
     beats: [
       ["Click “Heal”.", (state) => !state.cut.length],
-      ["Choose the server that crashed, and click “Restart”.", (state) => !roles(state, "down").length],
+      ["Choose the server that crashed, and click “Restart”.", (state) => !state.cut.length && !roles(state, "down").length],
       ["All logs are the same again.", (state) => new Set(state.names.map((name) => state.servers[name].log.map(({ term }) => term).join())).size === 1],
     ],
   },
@@ -92,7 +108,7 @@ export class Tour {
   }
 
   draw(state, without) {
-    const { title, text, read, beats, rule } = STEPS[this.step];
+    const { title, text, ifFew, read, beats, rule } = STEPS[this.step];
     this.without = without;
     for (const [index, [, test]] of beats.entries()) if (test(state, this.then, this)) this.done = Math.max(this.done, index + 1);
     const done = beats.map((_, index) => index < this.done);
@@ -104,7 +120,7 @@ export class Tour {
     const make = () => [
       html("p", { class: "steps" }, STEPS.map((_, index) => html("i", { class: index <= this.step ? "on" : "" })), `The first minute: step ${this.step + 1} of ${STEPS.length}`),
       html("h2", {}, title),
-      html("p", {}, text),
+      html("p", {}, text, state.names.length < 5 && ifFew),
       html(
         "ol",
         { class: "beats" },
