@@ -654,6 +654,15 @@ def test_a_figure_about_logs_gives_them_the_large_space(page: Browser, url: str,
     assert page.ask(OVERLAPS) == []
 
 
+@pytest.mark.parametrize("scene", range(1, 7))
+def test_the_client_covers_no_label_of_figure_8(page: Browser, url: str, scene: int) -> None:
+    """In (d), the long label is that of S5, the server next to the client."""
+    open_scene(page, url, "figure-8", scene)
+    for size in (*LAPTOPS, (1300, 800), (1024, 768)):
+        page.resize(*size)
+        assert page.ask(OVERLAPS) == []
+
+
 @pytest.mark.parametrize("width", [900, 1101, 1251])
 def test_all_buttons_for_a_disconnected_server_fit(page: Browser, url: str, width: int) -> None:
     """That is when there are most of them."""
