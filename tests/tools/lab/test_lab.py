@@ -331,6 +331,20 @@ def test_the_moves_of_a_puzzle_lose_a_property_only_without_its_rule(puzzle: Puz
             played.go_to(played.now + 200_000)
         lost[without] = [each for each in played.moments.told if "lost_property" in each]
     assert lost[puzzle.rule] and not lost[""] and 2 <= len(puzzle.moves) <= 5
+    one, other, conclusion = lost[puzzle.rule][0]["how"]
+    assert one.endswith(".") and other.endswith(".") and conclusion.startswith("So ")
+
+
+@pytest.mark.parametrize(
+    ("rule", "says"),
+    [
+        ("F2.AppendEntries.2", ["Entry 2 of n3 is “no-op”, from term 2.", "Entry 2 of n1 is “lost”, from term 1."]),
+        ("S6.8", ["Entry 3 of n1 is “C n1 n2 n3+n1 n2 n3 n4”, from term 1.", "n2 has no entry 3."]),
+    ],
+)
+def test_a_violation_names_the_entries_in_which_two_logs_differ(rule: str, says: list[str]) -> None:
+    """The ends of the logs may be equal, so they don't show it."""
+    assert played_with(play=f"break {rule}", without=rule).moments.told[-1]["how"][:2] == says
 
 
 def test_no_thread_is_said_to_wait_for_a_numbered_condition() -> None:
