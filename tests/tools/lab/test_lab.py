@@ -328,9 +328,36 @@ def test_the_moves_of_a_puzzle_lose_a_property_only_without_its_rule(puzzle: Puz
                 played.go_to(time)
                 assert played.now == time
                 played.act(*act)
-            played.go_to(played.now + 100_000)
-        lost[without] = [each["lost_property"] for each in played.moments.told if "lost_property" in each]
+            played.go_to(played.now + 200_000)
+        lost[without] = [each for each in played.moments.told if "lost_property" in each]
     assert lost[puzzle.rule] and not lost[""] and 2 <= len(puzzle.moves) <= 5
+    one, other, conclusion = lost[puzzle.rule][0]["how"]
+    assert one.endswith(".") and other.endswith(".") and conclusion.startswith("So ")
+
+
+@pytest.mark.parametrize(
+    ("rule", "says"),
+    [
+        ("F2.AppendEntries.2", ["Entry 2 of n3 is “no-op”, from term 2.", "Entry 2 of n1 is “lost”, from term 1."]),
+        ("S6.8", ["Entry 3 of n1 is “C n1 n2 n3+n1 n2 n3 n4”, from term 1.", "n2 has no entry 3."]),
+    ],
+)
+def test_a_violation_names_the_entries_in_which_two_logs_differ(rule: str, says: list[str]) -> None:
+    """The ends of the logs may be equal, so they don't show it."""
+    assert played_with(play=f"break {rule}", without=rule).moments.told[-1]["how"][:2] == says
+
+
+def test_no_thread_is_said_to_wait_for_a_numbered_condition() -> None:
+    """A client's thread waits on one for its write, and the disk's thread while a snapshot is saved."""
+    with closing(Run(Settings(servers=3))) as played:
+        played.go_to(300_000)
+        played.act("snapshot", "n2")
+        played.go_to(305_000)
+        played.act("put", "x", "1", "n2")
+        played.go_to(400_000)
+    texts = {text for moment in played.moments.told for text in moment.get("threads", {}).values() if text}
+    assert not [text for text in texts if "condition" in text]
+    assert {"waits for the outcome of a client's request", "waits until no other thread uses the disk"} <= texts
 
 
 @pytest.mark.parametrize("name", ["figure-9", "figure-11", "story"])
