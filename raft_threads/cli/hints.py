@@ -32,6 +32,11 @@ def hint(*words: object, pdb: bool = False) -> str:
     return to_type([*start, *before, *map(str, words)])
 
 
+def runs_learners_code(command: str) -> bool:
+    """Return whether `exercise run` has started `command`."""
+    return command in WORDS_BEFORE
+
+
 def prog(command: str) -> str:
     """Return the name of a command for its usage and its error messages, like `run_demo.py rule`."""
     return f"{'run_demo.py' if is_project() else 'raft-threads'} {command}"

@@ -10,6 +10,7 @@ import traceback
 from collections.abc import Sequence
 from typing import Any, Optional
 
+from raft_threads.cli.hints import runs_learners_code
 from raft_threads.learn.lab.moments import Moment
 from raft_threads.learn.lab.run import Run
 from raft_threads.learn.lab.settings import BadQuestion, Settings, settings_from
@@ -62,9 +63,13 @@ class Engine:
                 except BadQuestion as error:
                     answers.put(error)
                 except Exception as error:
-                    traceback.print_exc()
+                    if runs_learners_code("lab"):  # a traceback would show our files, and not the cause
+                        says_more = "`exercise check`"
+                    else:
+                        says_more = "the terminal"
+                        traceback.print_exc()
                     self.close()
-                    answers.put(BadQuestion(f"the run failed ({error!r}); the terminal says more"))
+                    answers.put(BadQuestion(f"the run failed ({error!r}); {says_more} says more"))
         finally:
             self.close()
 

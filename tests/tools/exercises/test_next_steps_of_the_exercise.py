@@ -6,11 +6,14 @@ The cases come from the product's own tables, so a new stage, scenario or figure
 from __future__ import annotations
 
 import io
+import json
 import re
 import shlex
 import subprocess
 import sys
+from contextlib import contextmanager
 from pathlib import Path
+from urllib.parse import quote
 
 import pytest
 from pages import ROOT
@@ -143,3 +146,43 @@ def test_q_at_a_breakpoint_ends_a_figure_without_a_traceback(tmp_path):
     command = [sys.executable, ROOT / "run_demo.py", "exercise", "run", tmp_path, "figure-8"]
     ended = subprocess.run(command, input="q\ny\n", capture_output=True, text=True, errors="replace")
     assert "(Pdb)" in ended.stdout and ended.returncode != 0 and "Traceback" not in ended.stderr
+
+
+@contextmanager
+def lab_with(text, directory):
+    """Run the lab with this raft.py; yield its address, and then check that its terminal shows no traceback."""
+    (directory / "raft.py").write_text(text, encoding="utf-8")
+    command = [sys.executable, ROOT / "run_demo.py", "exercise", "run", directory, "lab", "--port", "0"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as lab:
+        try:
+            yield lab.stdout.readline().split()[0]
+        finally:
+            lab.terminate()
+        assert "Traceback" not in lab.stdout.read()
+
+
+@pytest.mark.timeout(180)
+def test_the_lab_offers_only_what_works_with_the_learners_code(browser, tmp_path):
+    """Its menu has no figure of §6 or §7, and its command for pdb runs raft.py."""
+    with lab_with(SOLVED, tmp_path) as url:
+        browser.reset()
+        browser.open(f"{url}#{quote(json.dumps({'run': {}, 'acts': [], 'time': 300_000}))}")
+        browser.until("document.body?.dataset.time == 300000")
+        events = "[...document.querySelectorAll('[data-event]')]"
+        browser.ask(f"{events}.find(row => /^[^f]* votes? for /.test(row.innerText)).click()")
+        browser.until("document.querySelector('[data-do=stop-here]')")
+        browser.click("[data-do=stop-here]")
+        browser.until("/-m pdb .* exercise run .* lab, and type: b .*raft.py:/.test(document.body.innerText)")
+        browser.click("[data-menu=figures]")
+        offered = browser.ask("[...document.querySelectorAll('[data-item]')].map(item => item.dataset.item)")
+        assert "figure-8" in offered and set(LATER).isdisjoint(offered)
+
+
+@pytest.mark.timeout(180)
+def test_the_lab_names_a_mistake_on_its_page_without_a_traceback(browser, tmp_path):
+    with lab_with(SOLVED.replace("current_term += 1\n", "current_term += one\n"), tmp_path) as url:
+        browser.reset()
+        browser.open(url)
+        browser.until("document.body?.dataset.waiting == 'true'")
+        browser.press(" ")
+        browser.until("/NameError.*`exercise check` says more/.test(document.body.innerText)")
