@@ -9,7 +9,6 @@ from by_hand import ByHand, NothingToDo
 
 from raft_threads import NotLeader
 from raft_threads.learn.simulation.debuggers import known_at_every_prompt
-from raft_threads.learn.simulation.pdb_in_threads import pdb_stops_in_raft
 from raft_threads.state import Role
 from raft_threads.state_machine import get_command, put_command
 
@@ -195,7 +194,7 @@ def elect(cluster, candidate, voter):
 def cluster():
     """Return n1, n2 and n3, as followers with empty logs."""
     cluster = ByHand()
-    with known_at_every_prompt(cluster), pdb_stops_in_raft():
+    with known_at_every_prompt(cluster):
         yield cluster
 
 

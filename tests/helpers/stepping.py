@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import builtins
 import threading
+from pathlib import Path
 from types import FrameType
 from typing import Any, Optional
 
@@ -76,7 +77,8 @@ class Stepper(Words):
             self.message(f"{thread} at {builtins.cluster.now:.6f} s")
 
     def _has_threads(self) -> bool:
-        return super()._has_threads() or "simulated" in self.curframe.f_locals
+        is_cluster_test = Path(self.curframe.f_code.co_filename).parent.name == "cluster"
+        return super()._has_threads() or is_cluster_test or "simulated" in self.curframe.f_locals
 
     def set_trace(self, frame: Optional[FrameType] = None, **options: Any) -> None:
         """Stop at `breakpoint()`, in a helper too."""

@@ -8,7 +8,7 @@ import sys
 import pytest
 from processes import ROOT
 from terminals import Terminal
-from walks import BY_HAND, ELECTION, RAFT, TRACE, Walk
+from walks import BY_HAND, ELECTION, RAFT, SIMULATED, TRACE, Walk
 
 AN_ELECTION = f"{BY_HAND}::test_an_election"
 A_WRITE = f"{BY_HAND}::test_a_write"
@@ -69,6 +69,15 @@ def test_pytest_under_pdb_stops_at_a_breakpoint_and_steps_on_through_raft(test, 
         terminal.ask("b election.begin_election")
         del walk.stops[:]
         assert walk.type("c")[2] == "begin_election"
+        walk.until("s", "grants_vote")
+        assert walk.is_only_in(rf"test_\w+|{RAFT}")
+
+
+def test_s_leads_into_raft_from_a_test_that_uses_no_fixture():
+    with Terminal([*TRACE, f"{SIMULATED}test_heartbeats_prevent_elections"]) as terminal:
+        walk = Walk(terminal)
+        assert "SimulatedCluster(" in walk.line and "when n1" in walk.first_prompt
+        assert walk.type("s")[2] == "test_heartbeats_prevent_elections"
         walk.until("s", "grants_vote")
         assert walk.is_only_in(rf"test_\w+|{RAFT}")
 
