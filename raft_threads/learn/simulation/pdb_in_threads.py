@@ -14,7 +14,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from functools import partial
 from itertools import islice, takewhile
-from traceback import walk_tb
+from traceback import format_exception_only, walk_tb
 from types import FrameType
 from typing import Any, Callable, Optional
 
@@ -53,6 +53,7 @@ def pdb_knows_threads(scheduler: Scheduler) -> Iterator[None]:
         replacements.enter_context(replaced(bdb.Bdb, "stop_here", partial(_not_in_a_killed_thread, scheduler)))
         replacements.enter_context(replaced(pdb.Pdb, "interaction", announcing(scheduler)))
         replacements.enter_context(replaced(pdb.Pdb, "print_stack_entry", print_stack_entry))
+        replacements.enter_context(replaced(pdb.Pdb, "user_exception", user_exception))
         if sys.gettrace() is None and bdb.Breakpoint.bplist:
             stop_at_breakpoints(pdb.Pdb(readrc=False), bdb.Breakpoint.bplist)
         yield
@@ -207,6 +208,17 @@ def print_stack_entry(original: Any) -> Any:
         original(debugger, *details, **more)
 
     return announce_and_print
+
+
+def user_exception(original: Any) -> Any:
+    """Name the error at which `s` stops. pdb prints only its last line, which is the scheduler's note."""
+
+    def name_and_stop(debugger: Any, frame: FrameType, exception: Any) -> None:
+        for line in format_exception_only(*exception[:2])[:-1]:
+            debugger.message(line.rstrip())
+        original(debugger, frame, exception)
+
+    return name_and_stop
 
 
 def failed_in(scheduler: Scheduler, error: Any) -> str:

@@ -85,6 +85,16 @@ def test_s_leads_into_raft_from_a_test_that_uses_no_fixture():
 # The keys
 
 
+def test_s_over_a_line_that_raises_names_the_error_and_its_thread(tmp_path):
+    copy_with("raise ValueError('a slip')", "begin_election", tmp_path)
+    with Terminal([*TRACE, ELECTION], tmp_path) as terminal:
+        walk = Walk(terminal)
+        walk.until("s", "begin_election")
+        while not re.search(r"^in n\d/election-timer at [\d.]+ s of virtual time", walk.answer, re.MULTILINE):
+            assert walk.type("s")[2] == name_of(ELECTION)
+        assert len(re.findall(r"^ValueError: a slip$", walk.answer, re.MULTILINE)) == 1
+
+
 @pytest.mark.parametrize("keys", ["s s r r", "s s u n"])
 def test_leaving_a_turn_stops_on_the_next_line_of_the_test(keys):
     with Terminal([*TRACE, AN_ELECTION]) as terminal:
