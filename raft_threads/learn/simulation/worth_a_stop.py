@@ -39,11 +39,13 @@ _SLEEPS_OR_WAKES = re.compile(r"\.wait\(|\.notify_all\(")
 RULES = "election replication membership compaction sessions reads extensions state_machine".split()
 # They are called again and again, and seldom do anything.
 _ROUTINE = ("note_first_leader", "_from_json", "_text", "_to_bytes")
-# Lines that only give something a shorter name, make a note, or lead to an extension. The extension's own work stops.
+# Lines in `server` that only give something a shorter name, make a note, or lead to an extension. Its own work stops.
 _SAYS_NOTHING = re.compile(
-    r"^ *(try:|answer: |(monitor|state) = )"
-    r"|\.emit\(|\.react\(\w|_note_|_report_|_can_use|_schedule_|\.extensions\.\w+ = |  # (§[678]|Diss\.|not in)"
+    r"^ *(answer: |(monitor|state) = )"
+    r"|\.emit\(|\.react\(\w|_note_|_report_|_can_use|_schedule_|  # (§[678]|Diss\.|not in)"
 )
+# Lines in which §5 sets a field of a later section. Students edit the rules, so there, no comment may hide a line.
+_SETS_A_LATER_FIELD = re.compile(r" *state\.(catch_up|incoming|(reads|extensions)\.\w+) = ")
 # Every RPC saves something, so of the disk's lines, only these stop.
 _SAVES = re.compile(r"is_saved|\.wait\(|self\.write\(|storage\.save|record_saved")
 _LIBRARIES = ("<", *map(sysconfig.get_path, ("stdlib", "purelib", "platlib")))
@@ -114,12 +116,14 @@ class Step:
         # pdb would also stop before and after each function, and in each function that a crash or an error ends.
         if _event() not in ("dispatch_line", "user_line") or not self.is_wanted():
             return False
-        line = _line_of(frame)
+        module, line = _module_of(frame), _line_of(frame)
         if _is_in(SLEEP_AND_WAKE, frame):
             return bool(_SLEEPS_OR_WAKES.search(line)) and (frame in self.awake or not _is_loop(frame))
-        if _module_of(frame) == "server.disk_thread" and not _SAVES.search(line):
+        if line.strip() == "try:" or (module == "server.disk_thread" and not _SAVES.search(line)):
             return False
-        return not _SAYS_NOTHING.search(line)
+        if module.startswith("server."):
+            return not _SAYS_NOTHING.search(line)
+        return not (module in ("election", "replication") and _SETS_A_LATER_FIELD.match(line))
 
 
 def is_stepping(debugger: Any) -> bool:

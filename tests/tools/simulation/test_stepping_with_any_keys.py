@@ -95,6 +95,20 @@ def test_s_over_a_line_that_raises_names_the_error_and_its_thread(tmp_path):
         assert len(re.findall(r"^ValueError: a slip$", walk.answer, re.MULTILINE)) == 1
 
 
+def test_in_a_rule_s_passes_over_fields_of_later_sections_but_no_comment_hides_a_line(tmp_path):
+    comments = ["not in an earlier term", "§6", "Diss. §3.10", "see _note_request", "no state.extensions.pre_votes = 1"]
+    lines = [f"state.voted_for = state.id  # {comment}" for comment in comments]
+    copy_with("\n    ".join([*lines, "state.catch_up = None"]), "begin_election", tmp_path)
+    with Terminal([*TRACE, AN_ELECTION], tmp_path) as terminal:
+        walk, seen = Walk(terminal), []
+        walk.until("s", "begin_election")
+        while walk.stops[-1][2] == "begin_election":
+            seen.append(walk.line)
+            walk.type("s")
+    assert seen[: len(lines)] == lines
+    assert not re.search("catch_up|extensions", " ".join(seen[len(lines) :]))
+
+
 @pytest.mark.parametrize("keys", ["s s r r", "s s u n"])
 def test_leaving_a_turn_stops_on_the_next_line_of_the_test(keys):
     with Terminal([*TRACE, AN_ELECTION]) as terminal:
