@@ -51,6 +51,8 @@ MOMENTS = {
 MOVES = set("s step n next r return unt until c cont continue when turn test".split())
 # These change nothing, so `back` does not type them again.
 LOOKS = set("p pp l ll list longlist w where bt a args h help back cluster.show()".split())
+# Nor these: they open a prompt of their own, at which the repeated run would wait. Since Python 3.14, so may `q`.
+_ASKS = set("interact debug commands q quit exit".split())
 # `back` and `run_demo.py step` start a program with these commands, one on each line.
 VARIABLE = "RAFT_THREADS_STEPS"
 
@@ -254,8 +256,11 @@ class Words(pdb.Pdb):
         for number in self._of_when:
             self.clear_bpbynumber(number)
         self._of_when = ()
+        typed_before = len(typed)
         runs_on = super().onecmd(f"!{line}" if _is_python(line) else self._with_place_of_function(line))
-        if changes_something(line) and (runs_on or not moves(line)):  # a mistyped `when` moves nothing
+        if line.partition(" ")[0] in _ASKS:
+            del typed[typed_before:]  # the lines that were typed at its prompt
+        elif changes_something(line) and (runs_on or not moves(line)):  # a mistyped `when` moves nothing
             typed.append(line)
         return runs_on
 

@@ -1,5 +1,6 @@
 """Every way into pdb opens a prompt, and no key but `c` and `q` leaves Raft, or ends a test without another stop."""
 
+import os
 import random
 import re
 import shutil
@@ -15,6 +16,7 @@ A_WRITE = f"{BY_HAND}::test_a_write"
 A_PUT = "tests/cluster/test_section_5_2_elections_on_servers.py::test_a_majority_of_the_full_cluster_is_needed[4-3]"
 BOTH_KINDS = pytest.mark.parametrize("test", [ELECTION, AN_ELECTION], ids=["simulated", "turn by turn"])
 PYTEST = TRACE[:-1]
+CTRL_D = b"\x04"
 
 
 def name_of(test):
@@ -134,6 +136,24 @@ def test_back_repeats_a_move_up_the_stack():
         before = walk.keys("s s s s u n"), walk.line
         walk.type("n")
         assert (walk.type("back"), walk.line) == before
+
+
+def test_back_repeats_no_command_with_a_prompt_of_its_own_and_nothing_that_was_typed_there():
+    with Terminal([*TRACE, AN_ELECTION]) as terminal:
+        walk = Walk(terminal)
+        before = walk.keys("s s"), walk.line
+        terminal.ask("b replication.append_command")
+        for command, prompt, way_out in [
+            ("interact", ">>> ", CTRL_D),
+            ("debug print(6 * 7)", "((Pdb)) ", b"c\n"),
+            ("commands", "(com) ", b"end\n"),
+        ]:
+            terminal.type(command)
+            terminal.read_until(prompt)
+            os.write(terminal.fileno(), way_out)
+            terminal.prompt()
+        walk.type("n")
+        assert (walk.type("back"), walk.line) == before and "***" not in walk.answer
 
 
 def test_n_on_a_wait_that_never_returns_stops_at_the_end_of_the_test():
