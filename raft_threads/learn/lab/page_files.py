@@ -10,7 +10,7 @@ from raft_threads.cli.hints import for_this_place
 from raft_threads.learn.lab.embedding import json_for_script
 
 PAGE = Path(__file__).parent / "page"
-FILES = {path.name: path for path in sorted(PAGE.iterdir())}
+FILES = {path.name: path for path in sorted(PAGE.glob("[!.]*"))}  # macOS adds .DS_Store and ._name, which are not text
 TYPES = {
     "html": "text/html; charset=utf-8",
     "css": "text/css; charset=utf-8",

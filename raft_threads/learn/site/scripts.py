@@ -8,7 +8,7 @@ from pathlib import Path
 from raft_threads.learn.lab.page_files import PAGE as LAB
 
 PAGE = Path(__file__).parent / "page"
-FILES = {path.name: path for folder in (LAB, PAGE) for path in sorted(folder.iterdir()) if path.suffix != ".html"}
+FILES = {path.name: path for folder in (LAB, PAGE) for path in sorted(folder.glob("[!.]*")) if path.suffix != ".html"}
 IMPORT = re.compile(r'^import (?:\* as (\w+)|(\{.*\})) from "\./(\w[\w-]*)\.js";$', re.MULTILINE)
 EXPORT = re.compile(r"^export ((?:async )?function|class|const|let) (\w+)", re.MULTILINE)
 

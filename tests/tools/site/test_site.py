@@ -5,6 +5,8 @@ from __future__ import annotations
 import importlib.util
 import mimetypes
 import re
+import runpy
+import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -13,6 +15,7 @@ from http.client import HTTPConnection
 from itertools import combinations
 from math import dist
 from pathlib import Path
+from types import ModuleType
 from urllib.parse import unquote
 
 import pytest
@@ -22,9 +25,10 @@ from pages import ROOT, Page
 from systems import FILE_EXISTS, PYTHON, needs_a_posix_shell, words_of
 from web_site import HAS_PYODIDE, served
 
+from raft_threads.learn.lab import page_files
 from raft_threads.learn.lab.web import LocalServer
 from raft_threads.learn.rules import RULES
-from raft_threads.learn.site import command
+from raft_threads.learn.site import command, scripts
 from raft_threads.learn.site.lessons import CUTS, LESSONS
 from raft_threads.learn.site.packages import project_files
 
@@ -61,6 +65,16 @@ def test_the_command_refuses_in_one_line(say: Say, monkeypatch: pytest.MonkeyPat
 def test_without_the_extra_it_says_how_to_get_it(say: Say, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(importlib.util, "find_spec", lambda name: None)
     assert command.MISSING in say("run_demo.py site new").err
+
+
+@pytest.mark.parametrize("module", [page_files, scripts], ids=["the lab", "the site"])
+def test_the_files_that_macos_adds_to_a_folder_are_not_part_of_a_page(module: ModuleType, tmp_path: Path) -> None:
+    """They are not text, so reading them would end the command."""
+    (tmp_path / "page").mkdir()
+    for name in (".DS_Store", "._mine.js", "mine.js"):
+        (tmp_path / "page" / name).touch()
+    files = runpy.run_path(shutil.copy(module.__file__, str(tmp_path)))["FILES"]
+    assert "mine.js" in files and not {".DS_Store", "._mine.js"} & set(files)
 
 
 def test_the_server_that_it_suggests_sends_the_right_types(say: Say, monkeypatch: pytest.MonkeyPatch) -> None:
