@@ -85,5 +85,5 @@ def chosen_tests(file: str, word: str) -> list[Callable[..., None]]:
     return [test for name, test in module.items() if name.startswith("test_") and word in name]
 
 
-PAGES = [Page(path) for path in (ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md")))]
+PAGES = [Page(path) for path in (ROOT / "README.md", *sorted((ROOT / "docs").rglob("[!.]*.md")))]
 README = PAGES[0]

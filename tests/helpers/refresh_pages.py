@@ -174,7 +174,7 @@ def session(text: str) -> str:
 
 
 def main() -> None:
-    for path in (ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))):
+    for path in (ROOT / "README.md", *sorted((ROOT / "docs").rglob("[!.]*.md"))):
         text = path.read_text(encoding="utf-8")
         try:
             new = refreshed(text)

@@ -107,5 +107,5 @@ def test_this_version_writes_the_same_bytes_as_the_released_one(tmp_path: Path) 
     storage.save(Unsaved(entries=saved.entries, start=saved.start))
     for closing in (reader, released, storage):
         closing.close()
-    for path in (RELEASED / FORMAT_3).iterdir():
+    for path in (RELEASED / FORMAT_3).glob("[!.]*"):
         assert (tmp_path / "new" / path.name).read_bytes() == path.read_bytes(), path.name

@@ -16,7 +16,7 @@ from raft_threads.learn.figures import FIGURES
 from raft_threads.learn.rules import RULES, resolve, story_player
 from raft_threads.learn.site.lessons import LESSONS
 
-CHAPTERS = [Page(path) for path in sorted((ROOT / "docs" / "companion").glob("*.md"))]
+CHAPTERS = [Page(path) for path in sorted((ROOT / "docs" / "companion").glob("[!.]*.md"))]
 OF_THE_PAPER = [page for page in CHAPTERS if page.path.stem in LESSONS]
 STOPS = [pytest.param(each, id=page.name) for page in CHAPTERS for each in page.stops()]
 

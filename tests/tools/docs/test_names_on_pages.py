@@ -17,7 +17,7 @@ def defined_in(path: Path) -> set[str]:
     return {name for names in definition.findall(path.read_text(encoding="utf-8")) for name in names if name}
 
 
-KNOWN = {path: defined_in(path) for path in (ROOT / "raft_threads").rglob("*.py")}
+KNOWN = {path: defined_in(path) for path in (ROOT / "raft_threads").rglob("[!.]*.py")}
 
 
 @each_page

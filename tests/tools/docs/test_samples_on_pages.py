@@ -267,8 +267,8 @@ def test_the_wire_pages_sample_entry_is_whole() -> None:
 def test_no_page_or_module_speaks_of_files_that_users_do_not_have() -> None:
     for path in [
         *(page.path for page in PAGES),
-        *(ROOT / "raft_threads").rglob("*.py"),
-        *(ROOT / "tests").rglob("*.py"),
+        *(ROOT / "raft_threads").rglob("[!.]*.py"),
+        *(ROOT / "tests").rglob("[!.]*.py"),
     ]:
         assert "../" + "shared" not in path.read_text(encoding="utf-8"), path
 

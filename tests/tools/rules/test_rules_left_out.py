@@ -75,7 +75,7 @@ def test_a_rule_is_left_out_for_a_while_only() -> None:
 def test_assert_only_tells_the_type_checker_what_a_value_is() -> None:
     """So no check of the demo, and none of a run without a rule, is skipped by `python3 -O`."""
     checks = []
-    for path in sorted((ROOT / "raft_threads").rglob("*.py")):
+    for path in sorted((ROOT / "raft_threads").rglob("[!.]*.py")):
         text = path.read_text(encoding="utf-8")
         for node in ast.walk(ast.parse(text if "assert " in text else "")):
             if isinstance(node, ast.Assert):

@@ -29,7 +29,7 @@ def copy_with(statement, function, folder):
         shutil.copytree(ROOT / part, folder / part)
     for file in ("setup.cfg", ".pdbrc", "tests/conftest.py"):
         shutil.copy(ROOT / file, folder / file)
-    for file in [folder / "raft_threads" / "election.py", *folder.glob("tests/cluster/*.py")]:
+    for file in [folder / "raft_threads" / "election.py", *folder.glob("tests/cluster/test_*.py")]:
         source = file.read_text(encoding="utf-8")
         edited = re.sub(rf'(def {function}\(.*?""".*?"""\n)', rf"\1    {statement}\n", source, flags=re.DOTALL)
         if edited != source:
