@@ -68,7 +68,7 @@ def public_names(module, source):
 
 if __name__ == "__main__":
     sys.path.insert(0, ".")
-    for file in sorted(Path("raft_threads").rglob("*.py")):
+    for file in sorted(Path("raft_threads").rglob("[!.]*.py")):
         parts = [part for part in file.with_suffix("").parts if part != "__init__"]
         if any(part[0] == "_" and part != "__main__" for part in parts) or len(parts) == 1:
             continue

@@ -164,7 +164,7 @@ def test_no_text_spells_out_how_we_are_started() -> None:
     """Use `hint` or `prog`. Pages that we write, for the repository or the web, are about a checkout."""
     spelled = re.compile(r"run_demo\.py (?!in )[\w{-]|python3? -m (pdb|raft_threads)\b|^python3? run_demo")
     found = []
-    for path in sorted((ROOT / "raft_threads").rglob("*.py")):
+    for path in sorted((ROOT / "raft_threads").rglob("[!.]*.py")):
         source = path.read_text(encoding="utf-8")
         if (
             path.stem in ("hints", "programs")
@@ -234,5 +234,5 @@ def test_the_source_distribution_has_what_its_readme_begins_with() -> None:
     """The demo, and the tests with all files that they read."""
     lines = (ROOT / "MANIFEST.in").read_text(encoding="utf-8").split()
     assert {"run_demo.py", "docs", "tests", ".ci/run", ".vscode/launch.json"} <= set(lines)
-    folders = {path.parent.relative_to(ROOT).as_posix() for path in (ROOT / "docs").rglob("*.md")}
+    folders = {path.parent.relative_to(ROOT).as_posix() for path in (ROOT / "docs").rglob("[!.]*.md")}
     assert all(f"= {folder}/*.md" in (ROOT / "setup.cfg").read_text(encoding="utf-8") for folder in folders)

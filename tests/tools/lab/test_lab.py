@@ -192,7 +192,7 @@ def test_every_kind_of_event_has_words_or_is_listed_as_having_none() -> None:
     """The page explains each event by a rule of the book; some have none in the paper."""
     wordless = {kind for kind in events.Event.__subclasses__() if "words" not in vars(kind)}
     assert wordless == OF_HEARTBEATS - {events.ReplySent}  # which has words for a rejection
-    source = "".join(path.read_text(encoding="utf-8") for path in Path(events.__file__).parent.glob("*.py"))
+    source = "".join(path.read_text(encoding="utf-8") for path in Path(events.__file__).parent.glob("[!.]*.py"))
     named = set(re.findall(r'"((?:F2|F13|S\d)\.[\w.]+)"', source))
     assert named and named <= RULES.keys()
 
@@ -493,7 +493,7 @@ def test_the_page_is_installed_with_the_package() -> None:
     """`package_data` has a pattern for every file, and no file is missing from a page that is saved."""
     setup = (ROOT / "setup.cfg").read_text(encoding="utf-8")
     patterns = re.findall(r"page/\*\.(\w+)", setup)
-    assert sorted(set(patterns)) == sorted({path.suffix[1:] for path in page_files.PAGE.iterdir()})
+    assert sorted(set(patterns)) == sorted({path.suffix[1:] for path in page_files.PAGE.glob("[!.]*")})
     assert set(page_files.MODULES) == {name for name in page_files.FILES if name.endswith(".js")}
 
 

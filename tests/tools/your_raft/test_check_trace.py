@@ -186,7 +186,7 @@ def test_what_other_programs_have_printed_is_judged(
     folder: str, rule: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """And drawn: the trace can be read, and the lab stops at the mistake."""
-    files, output = sorted((PRINTED / folder).iterdir()), tmp_path / "run.trace"
+    files, output = sorted((PRINTED / folder).glob("[!.]*")), tmp_path / "run.trace"
     code, said = check(capsys, *files, "-o", output)
     assert code == bool(rule)
     assert (f"Read again:\n   {rule} (" in said) if rule else said.startswith("Nothing is wrong in this run: 50 states")
