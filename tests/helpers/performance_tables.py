@@ -36,7 +36,10 @@ WITHOUT = {
 
 
 class Stopwatch:
-    """Notes when each step happens for each entry. All processes of a machine have the same monotonic clock."""
+    """Notes when each step happens for each entry.
+
+    All processes of a machine have the same monotonic clock, but on macOS only since Python 3.10.
+    """
 
     kinds = frozenset(
         {events.EntriesAppended, events.MessageSent, events.ReplySent, events.CommitAdvanced, events.Applied}

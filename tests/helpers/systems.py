@@ -1,4 +1,4 @@
-"""What differs on Windows, as far as the tests see it: words that they expect, and marks that skip them.
+"""What differs on Windows and macOS, as far as the tests see it: words that they expect, and marks that skip them.
 
 The package has its own `platforms.py`. The expected words don't come from there, or a mistake in it would fail no test.
 """
@@ -14,6 +14,7 @@ import sys
 import pytest
 
 IS_WINDOWS = sys.platform == "win32"
+IS_MACOS = sys.platform == "darwin"
 # Wine runs Windows programs on Linux. It lacks a few things that Windows has.
 IS_WINE = IS_WINDOWS and hasattr(ctypes.windll.ntdll, "wine_get_version")
 

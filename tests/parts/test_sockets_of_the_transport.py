@@ -13,7 +13,7 @@ from typing import Callable
 import pytest
 from doubles import Background, agree
 from raw_sockets import PATIENCE, Listening, RawServer, free_addresses, line, refuse_all
-from systems import CLOCK_TICK, CONNECTION_REFUSED
+from systems import CLOCK_TICK, CONNECTION_REFUSED, IS_MACOS
 
 from raft_threads.log import LogEntry
 from raft_threads.messages import AppendEntries, AppendEntriesReply, Reply, Request, RequestVote, RequestVoteReply
@@ -244,7 +244,8 @@ def is_full(listener: socket.socket, callers: list[socket.socket]) -> bool:
 def silent_ports(count: int) -> Iterator[list[Address]]:
     """Ports that neither accept nor refuse a connection, like a machine behind a firewall."""
     callers: list[socket.socket] = []
-    listeners = [socket.create_server(("127.0.0.1", 0), backlog=0) for _ in range(count)]
+    # macOS takes a backlog of 0 for 128, and has too few descriptors to fill those.
+    listeners = [socket.create_server(("127.0.0.1", 0), backlog=1) for _ in range(count)]
     try:
         for listener in listeners:
             while not is_full(listener, callers):
@@ -300,12 +301,14 @@ def test_an_answer_that_drips_in_costs_no_more_than_the_timeout() -> None:
 def test_a_server_gets_its_port_back_although_others_tried_to_connect_to_it(monkeypatch: pytest.MonkeyPatch) -> None:
     """On one machine, the system may take the same port for the caller's end. So the socket is connected to itself.
 
-    After an ordinary close, the port would be in use for another minute (TIME_WAIT).
+    After an ordinary close, the port would be in use for another minute (TIME_WAIT). macOS doesn't allow such a
+    connection in the first place.
     """
     really = socket.create_connection
     monkeypatch.setattr(socket, "create_connection", lambda place, timeout: really(place, timeout, place))
     address = free_addresses("n2")["n2"]
-    with pytest.raises(CannotConnect, match="cannot connect to .*: no server listens there"):
+    reason = "Invalid argument" if IS_MACOS else "no server listens there"
+    with pytest.raises(CannotConnect, match=f"cannot connect to .*: {reason}"):
         connect(Hello("raft"), None, address, PATIENCE)
     with Listening(address=address) as listening:
         monkeypatch.undo()

@@ -9,7 +9,7 @@ from typing import Any
 
 from doubles import NEVER
 from raw_sockets import HELLO, RawClient, free_addresses, line
-from systems import IS_WINDOWS
+from systems import IS_MACOS, IS_WINDOWS
 
 import raft_threads
 from raft_threads.entry_format import format_entry
@@ -23,8 +23,8 @@ RULES_AND_CODEC = {"state", "log", "configuration", "election", "replication", "
     "wire",
 }
 MOST_STEPS = 45
-# On Windows, a function in `platforms.py` stands in for the system call that writes to the log.
-MOST_CHANGES_OF_FILE = 34 if IS_WINDOWS else 33
+# A function in `platforms.py` stands in for a system call: on Windows it writes to the log, and on macOS it syncs it.
+MOST_CHANGES_OF_FILE = 34 if IS_WINDOWS or IS_MACOS else 33
 
 
 class Steps:
