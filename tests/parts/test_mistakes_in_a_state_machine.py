@@ -5,6 +5,7 @@ import logging
 import sys
 import threading
 from bdb import BdbQuit
+from contextlib import suppress
 
 import pytest
 from doubles import Bench
@@ -310,8 +311,11 @@ def test_a_snapshot_that_check_keeps_rejecting_is_logged_once(tmp_path, caplog):
 )
 def test_a_thread_of_the_port_that_fails_stops_the_server(tmp_path, monkeypatch, caplog, owner, method, error):
     monkeypatch.setattr(owner, method, raises(error))
-    with serving(tmp_path) as (server, _), RawClient(server.cluster["n1"]) as client:
-        client.send(line({"type": "hello", "cluster": "raft"}))
+    with serving(tmp_path) as (server, _):
+        # The acceptor may fail first. It then closes the port, before or while we connect.
+        with suppress(ConnectionError), RawClient(server.cluster["n1"]) as client:
+            client.send(line({"type": "hello", "cluster": "raft"}))
+            client.is_ended()
         assert repr(error) in repr(failure_of(server.node))
     assert "n1 must stop" in caplog.text
 
