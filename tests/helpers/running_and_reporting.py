@@ -26,6 +26,13 @@ def pytest_configure(config: pytest.Config) -> None:
         say_that_the_clock_goes_on()
 
 
+def pytest_collection_finish(session: pytest.Session) -> None:
+    """Ask for pytest-timeout if a test has a time limit of its own. Those of a rule don't, so they run in a browser."""
+    has_limits = any(test.get_closest_marker("timeout") for test in session.items)
+    if has_limits and not hasattr(session.config.option, "timeout"):
+        raise pytest.UsageError(f"these tests need pytest-timeout: {sys.executable} -m pip install pytest-timeout")
+
+
 def pytest_itemcollected(item: pytest.Item) -> None:
     """Mark each test that drives a browser, directly or through another fixture, so that no author can forget to."""
     if "browser" in getattr(item, "fixturenames", ()):
