@@ -23,6 +23,11 @@ def test_vs_code_knows_that_the_tests_are_pytests():
     assert settings["python.testing.pytestEnabled"] is True
 
 
+def test_vs_code_finds_the_helpers_that_tests_import():
+    settings = json.loads((ROOT / ".vscode" / "settings.json").read_text(encoding="utf-8"))
+    assert any((ROOT / folder / "by_hand.py").is_file() for folder in settings["python.analysis.extraPaths"])
+
+
 def test_the_files_that_vs_code_is_to_skip_exist():
     entries = json.loads((ROOT / ".vscode" / "launch.json").read_text(encoding="utf-8"))["configurations"]
     paths = {rule["path"].removeprefix("${workspaceFolder}/") for entry in entries for rule in entry.get("rules", ())}
