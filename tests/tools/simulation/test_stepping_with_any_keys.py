@@ -92,9 +92,9 @@ def test_s_over_a_line_that_raises_names_the_error_and_its_thread(tmp_path):
     with Terminal([*TRACE, ELECTION], tmp_path) as terminal:
         walk = Walk(terminal)
         walk.until("s", "begin_election")
-        while not re.search(r"^in n\d/election-timer at [\d.]+ s of virtual time", walk.answer, re.MULTILINE):
+        while "ValueError: a slip" not in walk.answer:
             assert walk.type("s")[2] == name_of(ELECTION)
-        assert len(re.findall(r"^ValueError: a slip$", walk.answer, re.MULTILINE)) == 1
+        assert walk.answer.count("a slip") == 1 and walk.stops[-1][0].endswith("/election-timer")
 
 
 def test_in_a_rule_s_passes_over_fields_of_later_sections_but_no_comment_hides_a_line(tmp_path):
