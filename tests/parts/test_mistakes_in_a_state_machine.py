@@ -328,7 +328,7 @@ def test_a_worker_that_raises_no_ordinary_exception_stops_the_server():
         assert "SystemExit" in str(failure_of(bench.node))
 
 
-def test_the_acceptor_looks_at_deadlines_while_no_connection_can_come_or_go(tmp_path):
+def test_the_acceptor_looks_at_deadlines_while_no_connection_can_come_or_go(tmp_path, monkeypatch):
     """Another thread may run in the middle of any iteration: the garbage collector can call Python code."""
     with serving(tmp_path) as (server, _):
         connections, looked = server.node.monitor.transport._rpc_server.connections, threading.Event()
@@ -343,5 +343,6 @@ def test_the_acceptor_looks_at_deadlines_while_no_connection_can_come_or_go(tmp_
                 looked.set()
                 return super().keys()
 
-        connections.open = Watched()
+        # Undo it afterwards: until this server is collected, each fork in a later test iterates over its connections.
+        monkeypatch.setattr(connections, "open", Watched())
         assert looked.wait(PATIENCE) and all(locked)
