@@ -65,6 +65,7 @@ def test_committed_entries_outlive_the_leader_and_a_crash_of_all_servers(cluster
 
 def test_a_lost_reply_costs_a_retry_and_no_entry(cluster: LocalCluster) -> None:
     """§5.5: the request arrives, the reply does not. The leader sends the request until it has a reply."""
+    cluster.wait_until_applied_everywhere()  # so the next entry that n2 appends is not the no-op
     for follower in ("n2", "n3"):
         cluster.network.cut_one_way(follower, "n1")
     mark = cluster.recorder.mark()

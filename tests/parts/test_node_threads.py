@@ -51,19 +51,19 @@ def test_the_lock_is_free_while_a_socket_the_disk_or_the_state_machine_is_waited
         bench.lead()
         for gate in (bench.transport.gate, bench.machine.gate):
             gate.close()
-        answer = Background(lambda: bench.node.propose(b"x", PATIENCE))
+        first = bench.node.submit(b"x")
         bench.transport.gate.wait_until_held()
         assert bench.node.status().last_log_index == 2
         bench.transport.gate.open()
         bench.machine.gate.wait_until_held()
         assert bench.node.status().last_applied == 1
         bench.storage.gate.close()
-        second = Background(lambda: bench.node.propose(b"y", PATIENCE))
+        second = bench.node.submit(b"y")
         bench.storage.gate.wait_until_held()
         assert bench.node.status().last_log_index == 3
         for gate in (bench.storage.gate, bench.machine.gate):
             gate.open()
-        assert (answer.result(), second.result()) == (b"1", b"2")
+        assert [bench.node.result_of(each, PATIENCE) for each in (first, second)] == [b"1", b"2"]
 
 
 # Elections (§5.2)
@@ -130,11 +130,10 @@ def test_a_server_sends_nothing_as_a_follower() -> None:
     with Bench() as bench:
         bench.lead()
         bench.transport.deliver("n2", append_entries(term=9, leader_id="n2"))
-        bench.transport.gate.close()
-        sent = len(bench.transport.sent())
+        mark = bench.recorder.mark()  # the former leader's last request may still be on its way to the transport
         assert bench.node.status().role == "follower"
         bench.transport.deliver("n2", append_entries(term=9, leader_id="n2"))
-        assert [request for _, request in bench.transport.sent()[sent:]] == []
+        assert bench.recorder.events(events.MessageSent, since=mark) == []
 
 
 # Commands (§5.3, §8)

@@ -12,6 +12,7 @@ from typing import Callable
 
 import pytest
 from doubles import Background, agree
+from processes import wait_until
 from raw_sockets import PATIENCE, Listening, RawServer, free_addresses, line, refuse_all
 from systems import CLOCK_TICK, CONNECTION_REFUSED, IS_MACOS
 
@@ -112,7 +113,7 @@ def test_a_peer_that_welcomes_us_and_then_never_answers_costs_about_the_timeout(
             with pytest.raises(PeerDidNotAnswer):
                 transport.call("n2", vote(1), 0.1)
             assert 0.09 - CLOCK_TICK < time.monotonic() - began < 5
-        assert peer.accepted == 2, "the answer might still come: that connection is of no use any more"
+        wait_until(lambda: peer.accepted == 2, "the answer might still come: that connection is of no use any more")
 
 
 @pytest.mark.parametrize(
