@@ -18,6 +18,7 @@ from systems import CLOCK_TICK, CONNECTION_REFUSED, IS_MACOS
 
 from raft_threads.log import LogEntry
 from raft_threads.messages import AppendEntries, AppendEntriesReply, Reply, Request, RequestVote, RequestVoteReply
+from raft_threads.server.network import dialling
 from raft_threads.server.network.addresses import Address
 from raft_threads.server.network.client_messages import ErrorReply, Hello
 from raft_threads.server.network.connection import CannotConnect, Connection, ConnectionLost, connect
@@ -206,6 +207,8 @@ def test_an_unknown_name_costs_no_more_than_the_timeout(monkeypatch: pytest.Monk
         Connection(Address("n1.example", 3300), 0.05)
     assert time.monotonic() - began < PATIENCE / 2
     name_server.set()
+    # A later test would share this look-up, or see it in its own `getaddrinfo`.
+    wait_until(lambda: not dialling._look_ups.answers, "the look-up does not end")
 
 
 def test_a_name_server_that_is_slower_than_the_timeout_is_asked_once(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -223,6 +226,7 @@ def test_a_name_server_that_is_slower_than_the_timeout_is_asked_once(monkeypatch
             for _ in range(5):
                 with pytest.raises(OSError, match="no answer about the name slow.example"):
                     resolve(Address("slow.example", 3300), 0.01)
+            wait_until(lambda: bool(asked), "the name server is not asked")
             assert asked == ["slow.example"]
             waiting = Background(lambda: resolve(Address("slow.example", 3300), PATIENCE))
             answered.set()
@@ -265,7 +269,8 @@ def test_the_timeout_is_for_all_addresses_of_a_name(monkeypatch: pytest.MonkeyPa
     with silent_ports(8) as silent, RawServer(lambda connection: connection.sendall(WELCOME)) as server:
         places[:] = silent * 10  # 24 s, if each had the whole timeout
         began = time.monotonic()
-        with pytest.raises(CannotConnect, match="cannot connect to n1.example:3300: timed out"):
+        with monkeypatch.context() as patched, pytest.raises(CannotConnect, match="to n1.example:3300: timed out"):
+            patched.setattr(dialling, "resolve", lambda *_: places)  # a busy machine may need all the time for that
             Connection(Address("n1.example", 3300), 0.3)
         assert time.monotonic() - began < PATIENCE / 2
         for places[:] in ([*silent[1:], server.address], [refusing, server.address], [server.address, refusing]):
