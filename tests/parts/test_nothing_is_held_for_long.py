@@ -1,6 +1,7 @@
 """Much work for one caller must not hold up the heartbeats (§5.2), or the answers to other callers."""
 
 import time
+from functools import partial
 from types import SimpleNamespace
 
 import pytest
@@ -126,15 +127,15 @@ def test_a_server_says_that_it_is_working_only_on_the_request_that_it_has(tmp_pa
     with serving(tmp_path, counter_with(query=lambda self, query: gate.pass_through() or b"")) as (server, client):
         client.execute(b"count")
         address = server.cluster["n1"]
+        is_working_on = partial(leader_requests._is_working, client._connect, Runtime(), address, timeout=PATIENCE)
         gate.close()
         try:
             with RawClient(address) as waiting:
                 waiting.send(line({"type": "hello", "cluster": "raft"}) + encode(request))
                 gate.wait_until_held()
-                for asked, is_working in ((request, True), (Command(b"lost", PATIENCE), False)):
-                    assert (
-                        leader_requests._is_working(client._connect, Runtime(), address, asked, PATIENCE) is is_working
-                    )
+                # For a moment, the end of a connection looks like a request that is still arriving.
+                wait_until(lambda: not is_working_on(Command(b"lost", PATIENCE)), "it claims the lost request")
+                assert is_working_on(request)
         finally:
             gate.open()
 
