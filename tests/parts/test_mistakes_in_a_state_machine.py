@@ -5,6 +5,7 @@ import logging
 import sys
 import threading
 from bdb import BdbQuit
+from contextlib import suppress
 
 import pytest
 from doubles import Bench
@@ -310,8 +311,11 @@ def test_a_snapshot_that_check_keeps_rejecting_is_logged_once(tmp_path, caplog):
 )
 def test_a_thread_of_the_port_that_fails_stops_the_server(tmp_path, monkeypatch, caplog, owner, method, error):
     monkeypatch.setattr(owner, method, raises(error))
-    with serving(tmp_path) as (server, _), RawClient(server.cluster["n1"]) as client:
-        client.send(line({"type": "hello", "cluster": "raft"}))
+    with serving(tmp_path) as (server, _):
+        # The acceptor may fail first. It then closes the port, before or while we connect.
+        with suppress(ConnectionError), RawClient(server.cluster["n1"]) as client:
+            client.send(line({"type": "hello", "cluster": "raft"}))
+            client.is_ended()
         assert repr(error) in repr(failure_of(server.node))
     assert "n1 must stop" in caplog.text
 
@@ -324,7 +328,7 @@ def test_a_worker_that_raises_no_ordinary_exception_stops_the_server():
         assert "SystemExit" in str(failure_of(bench.node))
 
 
-def test_the_acceptor_looks_at_deadlines_while_no_connection_can_come_or_go(tmp_path):
+def test_the_acceptor_looks_at_deadlines_while_no_connection_can_come_or_go(tmp_path, monkeypatch):
     """Another thread may run in the middle of any iteration: the garbage collector can call Python code."""
     with serving(tmp_path) as (server, _):
         connections, looked = server.node.monitor.transport._rpc_server.connections, threading.Event()
@@ -339,5 +343,6 @@ def test_the_acceptor_looks_at_deadlines_while_no_connection_can_come_or_go(tmp_
                 looked.set()
                 return super().keys()
 
-        connections.open = Watched()
+        # Undo it afterwards: until this server is collected, each fork in a later test iterates over its connections.
+        monkeypatch.setattr(connections, "open", Watched())
         assert looked.wait(PATIENCE) and all(locked)

@@ -12,11 +12,13 @@ from typing import Callable
 
 import pytest
 from doubles import Background, agree
+from processes import wait_until
 from raw_sockets import PATIENCE, Listening, RawServer, free_addresses, line, refuse_all
-from systems import CLOCK_TICK, CONNECTION_REFUSED
+from systems import CLOCK_TICK, CONNECTION_REFUSED, IS_MACOS
 
 from raft_threads.log import LogEntry
 from raft_threads.messages import AppendEntries, AppendEntriesReply, Reply, Request, RequestVote, RequestVoteReply
+from raft_threads.server.network import dialling
 from raft_threads.server.network.addresses import Address
 from raft_threads.server.network.client_messages import ErrorReply, Hello
 from raft_threads.server.network.connection import CannotConnect, Connection, ConnectionLost, connect
@@ -112,7 +114,7 @@ def test_a_peer_that_welcomes_us_and_then_never_answers_costs_about_the_timeout(
             with pytest.raises(PeerDidNotAnswer):
                 transport.call("n2", vote(1), 0.1)
             assert 0.09 - CLOCK_TICK < time.monotonic() - began < 5
-        assert peer.accepted == 2, "the answer might still come: that connection is of no use any more"
+        wait_until(lambda: peer.accepted == 2, "the answer might still come: that connection is of no use any more")
 
 
 @pytest.mark.parametrize(
@@ -205,6 +207,8 @@ def test_an_unknown_name_costs_no_more_than_the_timeout(monkeypatch: pytest.Monk
         Connection(Address("n1.example", 3300), 0.05)
     assert time.monotonic() - began < PATIENCE / 2
     name_server.set()
+    # A later test would share this look-up, or see it in its own `getaddrinfo`.
+    wait_until(lambda: not dialling._look_ups.answers, "the look-up does not end")
 
 
 def test_a_name_server_that_is_slower_than_the_timeout_is_asked_once(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -222,6 +226,7 @@ def test_a_name_server_that_is_slower_than_the_timeout_is_asked_once(monkeypatch
             for _ in range(5):
                 with pytest.raises(OSError, match="no answer about the name slow.example"):
                     resolve(Address("slow.example", 3300), 0.01)
+            wait_until(lambda: bool(asked), "the name server is not asked")
             assert asked == ["slow.example"]
             waiting = Background(lambda: resolve(Address("slow.example", 3300), PATIENCE))
             answered.set()
@@ -244,7 +249,8 @@ def is_full(listener: socket.socket, callers: list[socket.socket]) -> bool:
 def silent_ports(count: int) -> Iterator[list[Address]]:
     """Ports that neither accept nor refuse a connection, like a machine behind a firewall."""
     callers: list[socket.socket] = []
-    listeners = [socket.create_server(("127.0.0.1", 0), backlog=0) for _ in range(count)]
+    # macOS takes a backlog of 0 for 128, and has too few descriptors to fill those.
+    listeners = [socket.create_server(("127.0.0.1", 0), backlog=1) for _ in range(count)]
     try:
         for listener in listeners:
             while not is_full(listener, callers):
@@ -263,7 +269,8 @@ def test_the_timeout_is_for_all_addresses_of_a_name(monkeypatch: pytest.MonkeyPa
     with silent_ports(8) as silent, RawServer(lambda connection: connection.sendall(WELCOME)) as server:
         places[:] = silent * 10  # 24 s, if each had the whole timeout
         began = time.monotonic()
-        with pytest.raises(CannotConnect, match="cannot connect to n1.example:3300: timed out"):
+        with monkeypatch.context() as patched, pytest.raises(CannotConnect, match="to n1.example:3300: timed out"):
+            patched.setattr(dialling, "resolve", lambda *_: places)  # a busy machine may need all the time for that
             Connection(Address("n1.example", 3300), 0.3)
         assert time.monotonic() - began < PATIENCE / 2
         for places[:] in ([*silent[1:], server.address], [refusing, server.address], [server.address, refusing]):
@@ -300,12 +307,14 @@ def test_an_answer_that_drips_in_costs_no_more_than_the_timeout() -> None:
 def test_a_server_gets_its_port_back_although_others_tried_to_connect_to_it(monkeypatch: pytest.MonkeyPatch) -> None:
     """On one machine, the system may take the same port for the caller's end. So the socket is connected to itself.
 
-    After an ordinary close, the port would be in use for another minute (TIME_WAIT).
+    After an ordinary close, the port would be in use for another minute (TIME_WAIT). macOS doesn't allow such a
+    connection in the first place.
     """
     really = socket.create_connection
     monkeypatch.setattr(socket, "create_connection", lambda place, timeout: really(place, timeout, place))
     address = free_addresses("n2")["n2"]
-    with pytest.raises(CannotConnect, match="cannot connect to .*: no server listens there"):
+    reason = "Invalid argument" if IS_MACOS else "no server listens there"
+    with pytest.raises(CannotConnect, match=f"cannot connect to .*: {reason}"):
         connect(Hello("raft"), None, address, PATIENCE)
     with Listening(address=address) as listening:
         monkeypatch.undo()

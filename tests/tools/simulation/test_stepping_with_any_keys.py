@@ -1,5 +1,6 @@
 """Every way into pdb opens a prompt, and no key but `c` and `q` leaves Raft, or ends a test without another stop."""
 
+import os
 import random
 import re
 import shutil
@@ -8,13 +9,14 @@ import sys
 import pytest
 from processes import ROOT
 from terminals import Terminal
-from walks import BY_HAND, ELECTION, RAFT, TRACE, Walk
+from walks import BY_HAND, ELECTION, RAFT, SIMULATED, TRACE, Walk
 
 AN_ELECTION = f"{BY_HAND}::test_an_election"
 A_WRITE = f"{BY_HAND}::test_a_write"
 A_PUT = "tests/cluster/test_section_5_2_elections_on_servers.py::test_a_majority_of_the_full_cluster_is_needed[4-3]"
 BOTH_KINDS = pytest.mark.parametrize("test", [ELECTION, AN_ELECTION], ids=["simulated", "turn by turn"])
 PYTEST = TRACE[:-1]
+CTRL_D = b"\x04"
 
 
 def name_of(test):
@@ -27,7 +29,7 @@ def copy_with(statement, function, folder):
         shutil.copytree(ROOT / part, folder / part)
     for file in ("setup.cfg", ".pdbrc", "tests/conftest.py"):
         shutil.copy(ROOT / file, folder / file)
-    for file in [folder / "raft_threads" / "election.py", *folder.glob("tests/cluster/*.py")]:
+    for file in [folder / "raft_threads" / "election.py", *folder.glob("tests/cluster/test_*.py")]:
         source = file.read_text(encoding="utf-8")
         edited = re.sub(rf'(def {function}\(.*?""".*?"""\n)', rf"\1    {statement}\n", source, flags=re.DOTALL)
         if edited != source:
@@ -73,7 +75,40 @@ def test_pytest_under_pdb_stops_at_a_breakpoint_and_steps_on_through_raft(test, 
         assert walk.is_only_in(rf"test_\w+|{RAFT}")
 
 
+def test_s_leads_into_raft_from_a_test_that_uses_no_fixture():
+    with Terminal([*TRACE, f"{SIMULATED}test_heartbeats_prevent_elections"]) as terminal:
+        walk = Walk(terminal)
+        assert "SimulatedCluster(" in walk.line and "when n1" in walk.first_prompt
+        assert walk.type("s")[2] == "test_heartbeats_prevent_elections"
+        walk.until("s", "grants_vote")
+        assert walk.is_only_in(rf"test_\w+|{RAFT}")
+
+
 # The keys
+
+
+def test_s_over_a_line_that_raises_names_the_error_and_its_thread(tmp_path):
+    copy_with("raise ValueError('a slip')", "begin_election", tmp_path)
+    with Terminal([*TRACE, ELECTION], tmp_path) as terminal:
+        walk = Walk(terminal)
+        walk.until("s", "begin_election")
+        while "ValueError: a slip" not in walk.answer:
+            assert walk.type("s")[2] == name_of(ELECTION)
+        assert walk.answer.count("a slip") == 1 and walk.stops[-1][0].endswith("/election-timer")
+
+
+def test_in_a_rule_s_passes_over_fields_of_later_sections_but_no_comment_hides_a_line(tmp_path):
+    comments = ["not in an earlier term", "§6", "Diss. §3.10", "see _note_request", "no state.extensions.pre_votes = 1"]
+    lines = [f"state.voted_for = state.id  # {comment}" for comment in comments]
+    copy_with("\n    ".join([*lines, "state.catch_up = None"]), "begin_election", tmp_path)
+    with Terminal([*TRACE, AN_ELECTION], tmp_path) as terminal:
+        walk, seen = Walk(terminal), []
+        walk.until("s", "begin_election")
+        while walk.stops[-1][2] == "begin_election":
+            seen.append(walk.line)
+            walk.type("s")
+    assert seen[: len(lines)] == lines
+    assert not re.search("catch_up|extensions", " ".join(seen[len(lines) :]))
 
 
 @pytest.mark.parametrize("keys", ["s s r r", "s s u n"])
@@ -101,6 +136,24 @@ def test_back_repeats_a_move_up_the_stack():
         before = walk.keys("s s s s u n"), walk.line
         walk.type("n")
         assert (walk.type("back"), walk.line) == before
+
+
+def test_back_repeats_no_command_with_a_prompt_of_its_own_and_nothing_that_was_typed_there():
+    with Terminal([*TRACE, AN_ELECTION]) as terminal:
+        walk = Walk(terminal)
+        before = walk.keys("s s"), walk.line
+        terminal.ask("b replication.append_command")
+        for command, prompt, way_out in [
+            ("interact", ">>> ", CTRL_D),
+            ("debug print(6 * 7)", "((Pdb)) ", b"c\n"),
+            ("commands", "(com) ", b"end\n"),
+        ]:
+            terminal.type(command)
+            terminal.read_until(prompt)
+            os.write(terminal.fileno(), way_out)
+            terminal.prompt()
+        walk.type("n")
+        assert (walk.type("back"), walk.line) == before and "***" not in walk.answer
 
 
 def test_n_on_a_wait_that_never_returns_stops_at_the_end_of_the_test():
