@@ -484,6 +484,11 @@ def test_nothing_is_written_into_a_directory_with_something_in_it(say: Say, tmp_
     assert "mine" in complaint(say, RULE, "mine/copy")
 
 
+def test_a_folder_that_the_finder_of_macos_shows_as_empty_is_empty(say: Say) -> None:
+    Path(".DS_Store").touch()
+    assert say("run_demo.py", "exercise", RULE, ".").code == 0
+
+
 def test_a_full_disk_is_one_line_and_leaves_no_half_of_a_copy(say: Say, monkeypatch: pytest.MonkeyPatch) -> None:
     """Whether it is full from the first file on, or at the last."""
 

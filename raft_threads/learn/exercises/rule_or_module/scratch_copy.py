@@ -22,7 +22,8 @@ COPIED = ("raft_threads", "tests", ".vscode", "run_demo.py", "setup.cfg", "pypro
 
 def make_scratch(exercise: Exercise, directory: Path) -> None:
     """Make a scratch copy for `exercise`. Raises ExerciseError if it cannot, and leaves nothing behind."""
-    if directory.exists() and (not directory.is_dir() or any(directory.iterdir())):
+    # The Finder of macOS leaves a .DS_Store in a folder that it shows as empty.
+    if directory.exists() and (not directory.is_dir() or {each.name for each in directory.iterdir()} - {".DS_Store"}):
         raise ExerciseError(f"{directory} is not empty; name a directory that is new or empty")
     if PROJECT in directory.resolve().parents:
         raise ExerciseError(f"{directory} is inside the project; name a directory elsewhere")
