@@ -154,13 +154,16 @@ def check_recorded(name: str) -> int:
         return refuse(f"{name}: this trace was made to draw a run; check the lines that your servers printed")
     invariants = Invariants(trace.header.servers)
     count = 0
+    terms: dict[str, int] = {}
     for number, record in enumerate(trace.records, 2):
         if not isinstance(record, Event):
             continue
         count += 1
         try:
-            if isinstance(record, Restarted) and _starts_as_a_new_server(record):
+            # One that has never been in a term has nothing to forget, even if it crashes while it waits to be added.
+            if isinstance(record, Restarted) and _starts_as_a_new_server(record) and terms.get(record.server):
                 invariants.forget(record.server)  # raises unless the server has been removed
+            terms[record.server] = record.state.term
             invariants.observe(record)
         except InvariantViolation as violation:
             evidence = "".join(f"\n   {printable(line)}" for line in violation.evidence)

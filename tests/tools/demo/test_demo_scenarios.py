@@ -105,6 +105,18 @@ def test_check_trace_lets_only_a_removed_server_return_without_its_disk(say, is_
     assert (code, "n3 still belongs to the cluster" in out) == ((0, False) if is_removed else (1, True)), out
 
 
+def test_check_trace_lets_a_server_restart_while_it_waits_to_be_added(say) -> None:
+    """§6. Before anything is committed, the trace does not show that it is not a member."""
+    trace = io.StringIO()
+    servers = ["n1", "n2", "n3", "n4"]
+    with SimulatedCluster(servers, bootstrap=servers[:3], trace=TraceWriter(trace, servers, {})) as cluster:
+        cluster.crash("n4")
+        cluster.restart("n4")
+        cluster.run_for(0.1)
+    Path("run.trace").write_text(trace.getvalue(), encoding="ascii")
+    assert say("run_demo.py check-trace run.trace").code == 0
+
+
 # The default suite plays the story, the shell and processes on real sockets in other tests.
 @pytest.mark.soak
 @pytest.mark.parametrize("scenario", SCENARIOS)
