@@ -220,7 +220,6 @@ FORMER_CONTENTS = {
     "garbage.spare_what_lives_long": "server.system.garbage.freeze_survivors",
     "learn.exercises.rule_or_module.run_tests.INSTALL": "learn.rules.find_pytest.INSTALL",
     "learn.exercises.rule_or_module.run_tests.failures_in": "cli.former_names.failures_in",
-    "learn.exercises.rule_or_module.pytest_plugin.defines": "cli.former_names.defines",
     "learn.site.pages.READING": "cli.former_names.READING",
     "learn.your_raft.check_raft.cluster.SERVICES_OF_MAELSTROM": (
         "learn.your_raft.check_raft.protocol.SERVICES_OF_MAELSTROM"
@@ -308,16 +307,6 @@ def failures_in(lines: Sequence[str]) -> dict[str, str]:
     sources = dict(re.findall(r"^\S+:\d+: in (test_\w+)\n +(.*\n)", "\n".join(lines), re.MULTILINE))
     found = (re.match(r"(?:FAILED|ERROR) ([^ \[]+)(?:\[.*?\])?(?: - (.*))?$", line) for line in lines)
     return {match[1]: sources.get(match[1].rpartition("::")[2], "") + (match[2] or "") for match in found if match}
-
-
-def defines(node: Any) -> bool:
-    """Return whether a statement imports, or defines a function, a class or a constant."""
-    import ast
-
-    if isinstance(node, ast.Assign):
-        calls = any(isinstance(each, ast.Call) for each in ast.walk(node))
-        return not calls and all(isinstance(target, ast.Name) for target in node.targets)
-    return isinstance(node, (ast.Import, ast.ImportFrom, ast.FunctionDef, ast.ClassDef))
 
 
 def run_parsed(argv: list[str], program: str) -> int:

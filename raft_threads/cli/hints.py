@@ -15,7 +15,7 @@ NEEDS_CHECKOUT = "needs a checkout of the project's repository, because it runs 
 DOCS = "share/doc/raft-threads"  # setup.cfg installs the pages there
 COMMANDS = ((r"-m pdb run_demo\.py", "-m pdb -m raft_threads"), (r"(python3 )?\brun_demo\.py", "raft-threads"))
 # By command: the words that must come before it. To repeat `figure-8` with a learner's code takes `exercise run DIR`.
-WORDS_BEFORE: dict[object, tuple[str, ...]] = {}
+WORDS_BEFORE: dict[str, tuple[str, ...]] = {}
 
 
 def hint(*words: object, pdb: bool = False) -> str:
@@ -28,7 +28,7 @@ def hint(*words: object, pdb: bool = False) -> str:
     else:  # only this Python has the package
         start = ["python3" if is_on_the_path(sys.executable, "python3") else sys.executable]
         start += [*in_pdb, "-m", "raft_threads"]
-    before = WORDS_BEFORE.get(words[0], ()) if words else ()
+    before = WORDS_BEFORE.get(str(words[0]), ()) if words else ()
     return to_type([*start, *before, *map(str, words)])
 
 

@@ -28,6 +28,7 @@ from raft_threads.server.system.platforms import COMPARE, to_type
 from raft_threads.server.system.streams import complaint_about, run_and_flush
 
 DONE, NOT_YET, WRONG = 0, 1, 2
+_READER_HAS_GONE = -1
 CHECK, SOLUTION = "check", "solution"
 
 
@@ -56,8 +57,11 @@ def main(argv: Sequence[str]) -> int:
         return DONE
     if arguments.what is None or (arguments.what != CHECK and arguments.where is None):
         parser.error("name an exercise and a directory, like: exercise F2.Leaders.4 /tmp/commit; --list lists them")
-    if arguments.what == CHECK:  # other commands end with 0 if their reader leaves, as after `| head`
-        return run_and_flush(prog("exercise"), lambda: _perform(arguments, command), reader_has_gone=NOT_YET)
+    if arguments.what == CHECK:
+        exit_code = run_and_flush(prog("exercise"), lambda: _perform(arguments, command), _READER_HAS_GONE)
+        if exit_code != _READER_HAS_GONE:
+            return exit_code
+        # After `| head`, other commands end with 0. This exit code is a verdict, so check again, now without output.
     return _perform(arguments, command)
 
 

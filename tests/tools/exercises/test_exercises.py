@@ -86,6 +86,16 @@ def begin_election(state: State, told_to_stand: bool = False) -> None:
     state.pre_votes, state.told_to_stand = None, told_to_stand
 """,
     ),
+    "append-entries-request": (
+        "replication",
+        """
+def append_entries_request(state, peer, max_entries, max_bytes):
+    previous = state.next_index[peer] - 1
+    entries = entries_to_send(state.log, previous + 1, max_entries, max_bytes)
+    term = state.log.term_at(previous)
+    return AppendEntries(state.current_term, state.id, previous, term, entries, state.commit_index)
+""",
+    ),
     "majority": (
         "configuration",
         """
@@ -266,8 +276,9 @@ def said_of(body: str, monkeypatch: pytest.MonkeyPatch, *edit: str) -> tuple[boo
         ("def is_at_least", "traced = lambda rule: lambda *these: rule(*these)\n@traced\ndef is_at_least"),
         ("last_log_term: int) ->", "last_log_term: int, verbose: bool = False) ->"),
         ("last(log)\n", f"last(log)\n{EMPTY}"),
+        ("def last(", "term = int(input())\nimport unittest\nunittest.main()\ndef last("),
     ],
-    ids=["a decorator", "another argument", "the raise below the return"],
+    ids=["a decorator", "another argument", "the raise below the return", "experiments that fail"],
 )
 def test_what_python_would_run_correctly_is_green(edit: tuple[str, str], monkeypatch: pytest.MonkeyPatch) -> None:
     passed, said = said_of(RIGHT, monkeypatch, *edit)
@@ -282,7 +293,9 @@ def test_what_python_would_run_correctly_is_green(edit: tuple[str, str], monkeyp
         ("    exit()\n", "SystemExit"),
         ("    __import__('os')._exit(0)\n", "it has ended early"),
         ("    __import__('pytest').exit('done', 0)\n", "only 0 of "),
-        ("    return True\nexit()\n", "in `exit()`, SystemExit"),
+        ("    return True\nexit()\n", "has failed: SystemExit"),
+        ("    logger.info(1)\nlogger = logging.getLogger()\n", "has failed: NameError: name 'logging' is not defined"),
+        ("    return True\nimport nothing\n", "in `import nothing`, ModuleNotFoundError"),
         ("    while log is not None: pass\n", ": while log is not None: pass\n         your function does not return"),
     ],
 )
@@ -307,14 +320,17 @@ def test_at_a_breakpoint_check_ends_at_once_with_a_command_that_gives_a_prompt(t
 
 
 @windows_lacks("a way to find a closed pipe without writing to it")
-def test_unfinished_work_does_not_pass_because_the_reader_of_the_verdict_has_left(tmp_path: Path) -> None:
+@pytest.mark.parametrize(("body", "code"), [(EMPTY, 1), pytest.param(RIGHT, 0, marks=LONG)], ids=["empty", "right"])
+def test_the_exit_code_is_the_verdict_even_if_its_reader_has_left(tmp_path: Path, body: str, code: int) -> None:
     """As in `exercise check DIR | head -0`."""
     make_scratch(EXERCISES[RULE], tmp_path)
+    path = tmp_path / EXERCISES[RULE].path
+    path.write_text(read_source(path).replace(EMPTY, body), encoding="utf-8")
     reading, writing = os.pipe()
     os.close(reading)
     with open(writing, "wb") as pipe:
         ended = subprocess.run([sys.executable, ROOT / "run_demo.py", "exercise", "check", tmp_path], stdout=pipe)
-    assert ended.returncode == 1
+    assert ended.returncode == code
 
 
 @pytest.mark.usefixtures("say")
@@ -468,8 +484,8 @@ def test_a_file_that_cannot_be_loaded_is_not_green(say: Say) -> None:
         f"import nothing_like_it\n{text.replace(EMPTY, RIGHT)}".replace("from __future__", "# from __future__"),
         encoding="utf-8",
     )
-    outcome = run(sys.executable, Path("copy").absolute(), ["tests/paper"])
-    assert not outcome.green and outcome.summary.endswith("No module named 'nothing_like_it'")
+    green, summary, _ = run(sys.executable, Path("copy").absolute(), ["tests/paper"])
+    assert not green and summary.endswith("No module named 'nothing_like_it'")
     path.write_text(text.replace(EMPTY, "    return (\n"), encoding="utf-8")
     assert "election.py, line " in complaint(say, "check", "copy")
 

@@ -87,6 +87,11 @@ def test_a_scenario_or_figure_plays_with_the_solution_unless_it_needs_later_sect
         assert (code, err) == (0, "") and "FAILED" not in out
 
 
+@pytest.mark.parametrize("command", ["figure-11 --help", "lab --save snapshot figure-4"])
+def test_a_command_that_only_mentions_a_later_section_is_not_rejected(say, tmp_path, command):
+    assert say("run_demo.py", "exercise", "run", after_stage(1, tmp_path), *command.split()).code == 0
+
+
 @pytest.mark.parametrize(
     ("back", "says"),
     [

@@ -53,11 +53,11 @@ def pytest_configure(config: Any) -> None:
     exercise = exercise_in(directory)
     path = str(directory / exercise.path)
     try:
-        WrittenFunctions(exercise, directory)
+        functions = WrittenFunctions(exercise, directory)
     except (Exception, SystemExit) as error:
         raise pytest.UsageError(f"{place_of(error, path)}{type(error).__name__}: {error}") from error
     if RESULTS in os.environ:
-        config.pluginmanager.register(Results(Path(os.environ[RESULTS]), path))
+        config.pluginmanager.register(Results(Path(os.environ[RESULTS]), path, functions.failed_lines))
     watchdog = ExitStack()
     config.add_cleanup(watchdog.close)
     watchdog.enter_context(ending_endless_loops(path))
@@ -80,9 +80,10 @@ def ending_endless_loops(path: str) -> AbstractContextManager[None]:
 class Results:
     """Notes what pytest reports of each test, and writes that to a file at the end."""
 
-    def __init__(self, path: Path, learners_file: str) -> None:
+    def __init__(self, path: Path, learners_file: str, failed_lines: list[str]) -> None:
         self._path = path
         self._learners_file = learners_file
+        self._failed_lines = failed_lines
         self._test = self._called = self._breakpoint_in = ""
         self._passed = 0
         self._failures: dict[str, str] = {}
@@ -106,7 +107,7 @@ class Results:
         reason = call.excinfo.exconly(tryshort=True).partition("\n")[0]
         if isinstance(call.excinfo.value, DoesNotReturn):
             reason = "your function does not return"
-        self._failures[node.nodeid] = "\n".join([*in_test[:1], *in_rule[-1:], reason])
+        self._failures[node.nodeid] = "\n".join([*in_test[:1], *in_rule[-1:], reason, *self._failed_lines])
 
     def pytest_enter_pdb(self) -> None:
         self._breakpoint_in = self._breakpoint_in or self._test
@@ -136,7 +137,15 @@ class WrittenFunctions:
         self._functions = {name: function_in(module, name) for name in self.written}
         self._ours = {name: _parts_of(function) for name, function in self._functions.items()}
         ours = dict(vars(module))
-        run(ast.parse(text).body, path, vars(module))
+        # What has failed among their own experiments, such as a call of `input`. The functions may not need it.
+        self.failed_lines: list[str] = []
+        for statement in ast.parse(text).body:
+            try:
+                run([statement], path, vars(module))
+            except (Exception, SystemExit) as error:
+                if defines(statement):
+                    raise
+                self.failed_lines.append(f"your line {statement.lineno} has failed: {type(error).__name__}: {error}")
         self._theirs = {name: _parts_to_run(function_in(module, name), path) for name in self.written}
         for name, known in ours.items():
             _add_new_members(known, vars(module).get(name))
@@ -147,8 +156,11 @@ class WrittenFunctions:
         """Use the learner's functions with these names, and ours for all others."""
         chosen = set(theirs)
         for name, function in self._functions.items():
-            parts = self._theirs[name] if name in chosen else self._ours[name]
-            function.__code__, function.__defaults__, function.__kwdefaults__ = parts
+            code, defaults, kwdefaults = self._theirs[name] if name in chosen else self._ours[name]
+            _, our_defaults, our_kwdefaults = self._ours[name]  # a copy of an earlier release may lack them
+            function.__code__ = code
+            function.__defaults__ = defaults or our_defaults
+            function.__kwdefaults__ = kwdefaults or our_kwdefaults
 
 
 def _parts_of(function: Callable[..., Any]) -> tuple[Any, Any, Any]:
@@ -187,6 +199,14 @@ def forwarded(record: str, name: str) -> property:
         lambda owner: getattr(getattr(owner, record), name),
         lambda owner, value: setattr(getattr(owner, record), name, value),
     )
+
+
+def defines(node: ast.stmt) -> bool:
+    """Return whether a statement imports, or defines a function, a class or a constant."""
+    if isinstance(node, ast.Assign):
+        calls = any(isinstance(each, ast.Call) for each in ast.walk(node))
+        return not calls and all(isinstance(target, ast.Name) for target in node.targets)
+    return isinstance(node, (ast.Import, ast.ImportFrom, ast.FunctionDef, ast.ClassDef))
 
 
 def run(statements: list[ast.stmt], path: Path, names: dict[str, Any]) -> None:

@@ -27,6 +27,7 @@ PATIENCE = 600  # seconds
 SEARCH_PATIENCE = 60
 MOST_FAILURES = 3
 LONGEST_LINE = 100
+_AT_A_BREAKPOINT = "stopped at a breakpoint"
 
 
 class Outcome(NamedTuple):
@@ -35,8 +36,6 @@ class Outcome(NamedTuple):
     green: bool
     summary: str
     failures: dict[str, str]
-    # The first test that has reached a breakpoint, if any.
-    breakpoint_in: str = ""
 
 
 def check(exercise: Exercise, directory: Path, out: TextIO) -> bool:
@@ -51,9 +50,9 @@ def check(exercise: Exercise, directory: Path, out: TextIO) -> bool:
     python = python_with_pytest()
     for number, (says, tests) in enumerate(stages_of(exercise, written), 1):
         outcome = run(python, directory, tests)
-        if outcome.breakpoint_in:
-            out.write(f"{number}. {says}: stopped at a breakpoint. Remove it to get a verdict.\n")
-            out.write(f"\nFor a prompt there:\n   {lines_to_type(python, directory, outcome.breakpoint_in)}\n")
+        if outcome.summary == _AT_A_BREAKPOINT:
+            out.write(f"{number}. {says}: {outcome.summary}. Remove it to get a verdict.\n")
+            out.write(f"\nFor a prompt there:\n   {lines_to_type(python, directory, *outcome.failures)}\n")
             return False
         out.write(f"{number}. {says}: {'green' if outcome.green else 'RED'}, {outcome.summary}\n")
         out.flush()
@@ -160,6 +159,8 @@ def run(python: str, directory: Path, tests: Sequence[str]) -> Outcome:
         collected, passed, failures, breakpoint_in = json.loads(results.read_text(encoding="utf-8"))
     if done.returncode == 0 and passed == collected:  # a test that was skipped has not passed
         return Outcome(True, f"{passed} passed", {})
+    if breakpoint_in:
+        return Outcome(False, _AT_A_BREAKPOINT, {breakpoint_in: ""})
     summary = f"{len(failures)} failed, {passed} passed" if failures else f"only {passed} of {collected} passed"
     once_each = {test.partition("[")[0]: reason for test, reason in failures.items()}
-    return Outcome(False, summary, once_each, breakpoint_in)
+    return Outcome(False, summary, once_each)

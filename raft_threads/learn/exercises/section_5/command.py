@@ -81,12 +81,10 @@ def run(directory: Path, command: Sequence[str]) -> int:
     """Run another command, like `lab`, with the learner's servers; return its exit code."""
     if not command or command[0] == "exercise":
         raise ExerciseError("name what to run: lab, shell, a scenario like story, or a figure like figure-8")
-    # After `lab`, and after an option, any word may name what to play.
-    for name in command if command[0] == "lab" or command[0].startswith("-") else command[:1]:
+    for name in _what_is_played(command):
         if name in BEYOND_SECTION_5:
-            raise ExerciseError(
-                f"{name} needs §6 or §7, and {NAME} has only §5; to see ours, run: {hints.hint(*command)}"
-            )
+            ours = hints.hint(*command)
+            raise ExerciseError(f"{name} needs §6 or §7, and {NAME} has only §5; to see ours, run: {ours}")
     functions = Functions(RaftFile(directory))
     functions.use(functions.file.written)
     is_in_pdb = debugger_of_this_thread() is not None
@@ -106,3 +104,13 @@ def run(directory: Path, command: Sequence[str]) -> int:
             print(str(error).partition("\n")[0], file=sys.stderr)
         print(f"To find the cause: {typed(CHECK, str(directory))}", file=sys.stderr)
         return 1
+
+
+def _what_is_played(command: Sequence[str]) -> Sequence[str]:
+    """Return the words of a command line that may name a figure or a scenario to play."""
+    if "--help" in command or "-h" in command:
+        return []
+    if command[0] != "lab" and not command[0].startswith("-"):
+        return command[:1]
+    before_a_file = ("trace", "--trace", "--diagram", "--save")
+    return [word for before, word in zip(command, command[1:]) if before not in before_a_file]
