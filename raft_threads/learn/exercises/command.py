@@ -62,6 +62,7 @@ def main(argv: Sequence[str]) -> int:
         if exit_code != _READER_HAS_GONE:
             return exit_code
         # After `| head`, other commands end with 0. This exit code is a verdict, so check again, now without output.
+        os.dup2(sys.stdout.fileno(), sys.stderr.fileno())  # it may have been the same pipe
     return _perform(arguments, command)
 
 

@@ -261,6 +261,16 @@ def test_a_function_that_only_prints_is_never_green(name: str) -> None:
     assert not passed and ": RED, " in said, said
 
 
+def test_a_module_that_the_learners_file_imports_at_its_end_gets_our_classes(tmp_path: Path) -> None:
+    """With theirs, there would be two classes of one name."""
+    exercise = EXERCISES["S6.4"]
+    make_scratch(exercise, tmp_path)
+    late_import = "import raft_threads.learn.simulation.cluster\n"
+    (tmp_path / exercise.path).write_text(read_source(ROOT / exercise.path) + late_import, encoding="utf-8")
+    outcome = run(sys.executable, tmp_path, ["tests/cluster/test_section_6_membership_on_servers.py"])
+    assert outcome.green, outcome
+
+
 def said_of(body: str, monkeypatch: pytest.MonkeyPatch, *edit: str) -> tuple[bool, str]:
     """Return what the first stage says of RULE's function with this body."""
     path = copy_for(RULE)
@@ -277,8 +287,10 @@ def said_of(body: str, monkeypatch: pytest.MonkeyPatch, *edit: str) -> tuple[boo
         ("last_log_term: int) ->", "last_log_term: int, verbose: bool = False) ->"),
         ("last(log)\n", f"last(log)\n{EMPTY}"),
         ("def last(", "term = int(input())\nimport unittest\nunittest.main()\ndef last("),
+        pytest.param(("def last(", "while True: pass\ndef last("), marks=pytest.mark.soak),
+        ("def last(log):", "is_at_least_as_up_to_date.n = 0\ndef last(log):\n    is_at_least_as_up_to_date.n += 1"),
     ],
-    ids=["a decorator", "another argument", "the raise below the return", "experiments that fail"],
+    ids=["a decorator", "another argument", "the raise below", "experiments that fail", "a loop", "a counter"],
 )
 def test_what_python_would_run_correctly_is_green(edit: tuple[str, str], monkeypatch: pytest.MonkeyPatch) -> None:
     passed, said = said_of(RIGHT, monkeypatch, *edit)
@@ -320,16 +332,19 @@ def test_at_a_breakpoint_check_ends_at_once_with_a_command_that_gives_a_prompt(t
 
 
 @windows_lacks("a way to find a closed pipe without writing to it")
-@pytest.mark.parametrize(("body", "code"), [(EMPTY, 1), pytest.param(RIGHT, 0, marks=LONG)], ids=["empty", "right"])
+@pytest.mark.parametrize(
+    ("body", "code"), [(EMPTY, 1), ("(", 2), pytest.param(RIGHT, 0, marks=LONG)], ids=["empty", "no Python", "right"]
+)
 def test_the_exit_code_is_the_verdict_even_if_its_reader_has_left(tmp_path: Path, body: str, code: int) -> None:
-    """As in `exercise check DIR | head -0`."""
+    """As in `exercise check DIR 2>&1 | head -0`."""
     make_scratch(EXERCISES[RULE], tmp_path)
     path = tmp_path / EXERCISES[RULE].path
     path.write_text(read_source(path).replace(EMPTY, body), encoding="utf-8")
     reading, writing = os.pipe()
     os.close(reading)
     with open(writing, "wb") as pipe:
-        ended = subprocess.run([sys.executable, ROOT / "run_demo.py", "exercise", "check", tmp_path], stdout=pipe)
+        grade = [sys.executable, ROOT / "run_demo.py", "exercise", "check", tmp_path]
+        ended = subprocess.run(grade, stdout=pipe, stderr=pipe)
     assert ended.returncode == code
 
 

@@ -136,21 +136,32 @@ class WrittenFunctions:
         module = import_module(f"raft_threads.{exercise.module}")
         self._functions = {name: function_in(module, name) for name in self.written}
         self._ours = {name: _parts_of(function) for name, function in self._functions.items()}
-        ours = dict(vars(module))
         # What has failed among their own experiments, such as a call of `input`. The functions may not need it.
         self.failed_lines: list[str] = []
+        ours, their_classes = dict(vars(module)), {}
         for statement in ast.parse(text).body:
-            try:
-                run([statement], path, vars(module))
-            except (Exception, SystemExit) as error:
-                if defines(statement):
-                    raise
-                self.failed_lines.append(f"your line {statement.lineno} has failed: {type(error).__name__}: {error}")
-        self._theirs = {name: _parts_to_run(function_in(module, name), path) for name in self.written}
-        for name, known in ours.items():
-            _add_new_members(known, vars(module).get(name))
+            self._execute(statement, path, module)
+            if isinstance(statement, ast.ClassDef) and statement.name in ours:
+                their_classes[statement.name] = getattr(module, statement.name)
+                setattr(module, statement.name, ours[statement.name])  # at once, or a later import would get theirs
+        theirs = ModuleType(module.__name__)
+        vars(theirs).update(vars(module), **their_classes)
         vars(module).update(ours)
+        for name, known in ours.items():
+            _add_new_members(known, vars(theirs).get(name))
+        self._theirs = {name: _parts_to_run(function_in(theirs, name), path) for name in self.written}
         self.use(self.written)
+
+    def _execute(self, statement: ast.stmt, path: Path, module: ModuleType) -> None:
+        """Execute a statement at the top level of the learner's file. Only a definition must succeed."""
+        if defines(statement):
+            run([statement], path, vars(module))
+            return
+        try:
+            with ending_endless_loops(str(path)):
+                run([statement], path, vars(module))
+        except (Exception, SystemExit, DoesNotReturn) as error:
+            self.failed_lines.append(f"your line {statement.lineno} has failed: {type(error).__name__}: {error}")
 
     def use(self, theirs: Iterable[str]) -> None:
         """Use the learner's functions with these names, and ours for all others."""
@@ -175,8 +186,8 @@ def _parts_to_run(theirs: Any, path: Path) -> tuple[Any, Any, Any]:
 
 
 def _add_new_members(ours: Any, theirs: Any) -> None:
-    """Give our class the methods and attributes that only the learner's version of it has."""
-    if isinstance(ours, type) and isinstance(theirs, type):
+    """Give our class or function the methods and attributes that only the learner's version of it has."""
+    if isinstance(ours, (type, FunctionType)) and isinstance(theirs, (type, FunctionType)):
         for name, member in vars(theirs).items():
             if not hasattr(ours, name) and not name.startswith("__"):
                 setattr(ours, name, member)
