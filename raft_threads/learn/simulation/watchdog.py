@@ -61,6 +61,18 @@ def watching(
         watchdog.join()
 
 
+def ending_long_calls(
+    calls: Callable[[], Mapping[int, Hashable]], timeout: float, interval: float = INTERVAL
+) -> AbstractContextManager[None]:
+    """During the block, raise DoesNotReturn in a thread that has been in the same of `calls` for `timeout` seconds."""
+
+    def is_stuck(thread: int, looks: int) -> None:
+        if looks * interval >= timeout:
+            interrupt(thread, DoesNotReturn)
+
+    return watching(calls, is_stuck, interval)
+
+
 class Calls:
     """`with calls:` marks a call of a learner's function, which takes microseconds. One may call another."""
 
@@ -82,8 +94,4 @@ class Calls:
         def outermost_calls() -> dict[int, int]:
             return {thread: call for thread, calls in list(self._running.items()) for call in calls[:1]}
 
-        def is_stuck(thread: int, looks: int) -> None:
-            if looks * interval >= timeout:
-                interrupt(thread, DoesNotReturn)
-
-        return watching(outermost_calls, is_stuck, interval)
+        return ending_long_calls(outermost_calls, timeout, interval)

@@ -25,7 +25,7 @@ from raft_threads.learn.exercises.rule_or_module.scratch_copy import exercise_in
 from raft_threads.learn.exercises.section_5.checked_calls import place_of
 from raft_threads.learn.exercises.section_5.watchdog import PATIENCE
 from raft_threads.learn.simulation.debuggers import stack_of
-from raft_threads.learn.simulation.watchdog import INTERVAL, DoesNotReturn, interrupt, watching
+from raft_threads.learn.simulation.watchdog import DoesNotReturn, ending_long_calls
 from raft_threads.state import State
 
 # `exercise check` sets this variable of the environment to the file from which it will read the `Results`.
@@ -70,11 +70,7 @@ def ending_endless_loops(path: str) -> AbstractContextManager[None]:
         stacks = {thread: stack_of(frame) for thread, frame in sys._current_frames().items()}
         return {thread: each for thread in stacks for each in stacks[thread] if each.f_code.co_filename == path}
 
-    def is_stuck(thread: int, looks: int) -> None:
-        if looks * INTERVAL >= PATIENCE:
-            interrupt(thread, DoesNotReturn)
-
-    return watching(outermost_calls, is_stuck)
+    return ending_long_calls(outermost_calls, PATIENCE)
 
 
 class Results:

@@ -12,7 +12,7 @@ from importlib import import_module
 from pathlib import Path
 
 from raft_threads.cli.docstrings import docstring_of
-from raft_threads.learn.exercises.exercise import functions_of
+from raft_threads.learn.exercises.exercise import Exercise, functions_of
 from raft_threads.learn.exercises.rule_or_module.pytest_plugin import (
     WrittenFunctions,
     ending_endless_loops,
@@ -26,16 +26,16 @@ from raft_threads.learn.exercises.section_5.search import first_trouble, functio
 
 def main(directory: Path) -> None:
     """Print the story of the first run that goes wrong, but not what the learner's functions print in all the runs."""
+    exercise = exercise_in(directory)
     with open(os.devnull, "w", encoding="utf-8") as nowhere, redirect_stdout(nowhere):
-        with ending_endless_loops(str(directory / exercise_in(directory).path)):
-            lines = _story(directory)
+        functions = WrittenFunctions(exercise, directory)
+        with ending_endless_loops(str(directory / exercise.path)):
+            lines = _story(exercise, functions, directory)
     sys.stdout.writelines(f"{line}\n" for line in lines)
 
 
-def _story(directory: Path) -> list[str]:
+def _story(exercise: Exercise, functions: WrittenFunctions, directory: Path) -> list[str]:
     """Return the story of the first run that goes wrong, and the function to blame."""
-    exercise = exercise_in(directory)
-    functions = WrittenFunctions(exercise, directory)
     own = [rule.schedule for rule in exercise.rules if rule.schedule is not None]
     found = first_trouble(at_random=False, schedules=own + SCHEDULES)
     if found is None:
