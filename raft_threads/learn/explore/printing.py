@@ -181,6 +181,7 @@ def _answer(rpc: Rpc, receiver: State) -> str:
     term = f" (it is in term {rpc.reply.term})" if rpc.reply.term != rpc.request.term else ""
     if isinstance(rpc.request, RequestVote):
         vote = f" (it has voted for {receiver.voted_for})" if receiver.voted_for not in (None, rpc.sender) else ""
+        # Compare the logs here, and not with `is_at_least_as_up_to_date`: the reader may have edited that rule.
         candidates_end = rpc.request.last_log_term, rpc.request.last_log_index
         is_ahead = (receiver.log.last_term, receiver.log.last_index) > candidates_end
         log = " (its own log is more up-to-date, §5.4.1)" if is_ahead and not rpc.reply.vote_granted else ""

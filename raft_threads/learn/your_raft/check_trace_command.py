@@ -160,7 +160,7 @@ def check_recorded(name: str) -> int:
             continue
         count += 1
         try:
-            # One that has never been in a term has nothing to forget, even if it crashes while it waits to be added.
+            # A server that has never been in a term has nothing to forget, even if it restarts before it is added.
             if isinstance(record, Restarted) and _starts_as_a_new_server(record) and terms.get(record.server):
                 invariants.forget(record.server)  # raises unless the server has been removed
             terms[record.server] = record.state.term

@@ -31,6 +31,7 @@ def make_scratch(exercise: Exercise, directory: Path) -> None:
         fill(directory, exercise)
     except OSError as error:
         shutil.rmtree(directory, ignore_errors=True)
+        # An error in the middle of a file, such as a full disk, names both the source and the copy.
         is_unreadable = error.filename2 is None and PROJECT in Path(error.filename or "").parents
         what = f"read {error.filename}" if is_unreadable else f"copy the project to {directory}"
         raise ExerciseError(f"cannot {what}: {error.strerror}") from error

@@ -21,7 +21,8 @@ Requests and replies have the fields of Figure 2, such as request.prev_log_index
 sockets and files are ours. They call your functions, one at a time on each server. A function that still has only
 `...` is ours, too. So is the first entry of each leader: a no-op, which is an entry without a command (§8).
 
-To see what happens, use print or breakpoint(). `exercise check` and the lab turn logging off, since they cause faults.
+To see what happens, use print or breakpoint(). `exercise check` and the lab turn all logging off, because the servers
+would log every crash and partition.
 """
 
 from typing import Any
