@@ -151,7 +151,9 @@ class ProcessCluster:
             self.kill(server)
 
     def restart(self, server: str) -> None:
-        """Restart a killed server from its files (§5.5). Raises CannotListen if another program took its port."""
+        """Start a server from its files (§5.5); kill it first if it runs. Raises CannotListen if its port is taken."""
+        if server in self.running:
+            self.kill(server)
         self._start(server)
         if not self.running[server].wait_for_line(" serves at "):
             raise CannotListen(f"{server} does not start: {self.running[server].lines[-1:]}")

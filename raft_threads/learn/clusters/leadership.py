@@ -1,0 +1,64 @@
+"""Which server leads? In a partitioned cluster, two servers may say so, and a third may have the newest term (§5.2)."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
+from typing import Callable, Optional
+
+from raft_threads.configuration import Configuration
+from raft_threads.server.network.client_messages import ServerStatus
+
+
+@dataclass(frozen=True)
+class Leadership:
+    """The running servers at one moment, and whether messages get from one to another."""
+
+    statuses: Mapping[str, ServerStatus]
+    configurations: Mapping[str, Configuration]
+    delivers: Callable[[str, str], bool]
+
+    def leaders(self) -> list[str]:
+        """Return all servers that believe that they lead."""
+        return [server for server, status in self.statuses.items() if status.role == "leader"]
+
+    def newest_leader(self) -> Optional[str]:
+        """Return the leader that was elected last, whether or not any server still follows it."""
+        return max(self.leaders(), key=lambda leader: self.statuses[leader].term, default=None)
+
+    def leader_of_newest_term(self, among: Collection[str]) -> Optional[str]:
+        """Return a leader `among` these servers, if none of them is a member of its cluster with a newer term."""
+        for leader in self.leaders():
+            if leader in among and not self._is_behind(leader, among):
+                return leader
+        return None
+
+    def leader_of_majority(self) -> Optional[str]:
+        """Return a leader that can commit: it reaches a majority, and no server whose reply would depose it (§5.1)."""
+        for leader in self.leaders():
+            if self._reaches_majority(leader) and not self._is_behind(leader, self._reached_by(leader)):
+                return leader
+        return None
+
+    def majority_is_connected(self) -> bool:
+        """Return whether any server reaches a majority. Otherwise, no election can succeed."""
+        return any(map(self._reaches_majority, self.statuses))
+
+    def describe(self) -> str:
+        """Return the role and term of each server."""
+        roles = [f"{each.id} is {each.role} in term {each.term}" for each in self.statuses.values()]
+        return ", ".join(roles) or "no server is running"
+
+    def _is_behind(self, leader: str, servers: Collection[str]) -> bool:
+        members = self.configurations[leader].servers  # a removed server's term deposes no leader (§6)
+        terms = [each.term for each in self.statuses.values() if each.id in servers and each.id in members]
+        return max(terms, default=0) > self.statuses[leader].term
+
+    def _reached_by(self, server: str) -> set[str]:
+        others = {other for other in self.statuses if self.delivers(server, other) and self.delivers(other, server)}
+        return {server} | others
+
+    def _reaches_majority(self, server: str) -> bool:
+        # Not `is_majority`: that is a rule, which a reader may have broken, or given a breakpoint.
+        reached = self._reached_by(server)
+        return all(2 * len(members & reached) > len(members) for members in self.configurations[server].sets)
