@@ -303,7 +303,7 @@ DIALOGUE = {
     "help": "help",
     "crash 9": "there is no server 9; there are n1, n2, n3\n",
     "restart 1": "n1 is running; crash it first",
-    "cut 1": "no messages between n1 and n2 and n3 any more",
+    "cut 1": "no messages between {n1} and {n2, n3} any more",
     "heal": "all servers can reach each other again",
     "timeout 2": "n2",
     "snapshot 1": r"n\d +takes a snapshot",

@@ -1,0 +1,192 @@
+"""While a majority is connected, the clusters' helpers and the shell write and read, however long a person waits."""
+
+import io
+import os
+import random
+from contextlib import ExitStack, contextmanager
+from itertools import combinations
+
+import pytest
+
+from raft_threads import SERVER_OPTIONS, Timing
+from raft_threads.learn.demo.shell import ClusterShell
+from raft_threads.learn.demo.virtual_time import StillShow, StillStage
+from raft_threads.server.network.client_messages import NotExecuted, OutcomeUnknown
+from raft_threads.server.options import Options
+
+RUNS = [0, 1, *(pytest.param(run, marks=pytest.mark.soak) for run in range(2, 40))]
+MOVES = 12
+
+
+@pytest.fixture(name="seed")
+def new_seed():
+    seed = int(os.environ.get("SEED") or random.randrange(2**32))
+    print(f"to replay this, set SEED={seed}")
+    return seed
+
+
+def random_moves(dice, servers):
+    """Yield a move, its server, a pause, and whether a majority is connected then. Some moves are slips."""
+    down, isolated = set(), set()
+    for _ in range(MOVES):
+        move, server = dice.choice(["isolate", "heal", "crash", "restart", "restart"]), dice.choice(servers)
+        if move == "isolate":
+            isolated.add(server)
+        elif move == "heal":
+            isolated.clear()
+        elif move == "crash":
+            down.add(server)
+        else:
+            down.discard(server)
+        pause = dice.choice([0, dice.uniform(0, 0.4), dice.uniform(0, 3)])
+        print(move, server, pause)
+        yield move, server, pause, 2 * len(down | isolated) < len(servers)
+
+
+@pytest.mark.parametrize("servers", [3, 5])
+@pytest.mark.parametrize("run", RUNS)
+def test_after_random_moves_the_helpers_write_and_read_whenever_a_majority_is_connected(simulated, seed, servers, run):
+    dice = random.Random(seed)
+    cluster = simulated(servers, timing=Timing(), seed=seed, options=dice.choice([Options(), SERVER_OPTIONS]))
+    value = None
+    for number, (move, server, pause, has_majority) in enumerate(random_moves(dice, cluster.servers)):
+        if move == "heal":
+            cluster.heal()
+        elif move != "crash" or server in cluster.running:
+            getattr(cluster, move)(server)
+        cluster.run_for(pause)
+        if has_majority:
+            if dice.random() < 0.6:
+                value = str(number)
+                cluster.put("x", value)
+            assert dice.choice([cluster.read, cluster.get])("x") == value
+
+
+@contextmanager
+def shell_on(servers=3, seed=1, pace="human"):
+    """Yield a cluster, and a function that types a line into its shell and returns what that prints."""
+    out = io.StringIO()
+    with ExitStack() as cleanup:
+        show = StillShow(StillStage(pace, out), servers, seed, cleanup)
+        cleanup.callback(show.stage.close)
+        show.stage.open()
+        cluster = show.start_cluster(show.timing)
+        cluster.wait_for_leader_of(cluster.servers)
+        shell = ClusterShell(show, cluster)
+
+        def type_in(line):
+            start = out.tell()
+            return "the end" if shell.onecmd(line) else out.getvalue()[start:]
+
+        yield cluster, type_in
+
+
+@pytest.mark.parametrize("servers", [3, 5])
+@pytest.mark.parametrize("run", RUNS)
+def test_after_random_moves_the_shell_writes_and_reads_whenever_a_majority_is_connected(seed, servers, run):
+    dice = random.Random(seed)
+    with shell_on(servers, seed, dice.choice(["human", "fast"])) as (cluster, type_in):
+        for number, (move, server, pause, has_majority) in enumerate(random_moves(dice, cluster.servers)):
+            type_in({"heal": "heal", "isolate": f"cut {server}"}.get(move, f"{move} {server}"))
+            cluster.run_for(pause)
+            said = type_in(dice.choice(["put {} 1", "append {} 1", "increment {}"]).format(f"k{number}"))
+            if has_majority:
+                assert "executed:" not in said
+                assert "   1" in type_in(f"get k{number}").splitlines()
+                assert " ".join(cluster.servers) in type_in("members")
+            type_in(dice.choice(["status", "log", "get x", f"transfer {server}", f"snapshot {server}"]))
+
+
+@pytest.mark.parametrize("servers, minority", [(3, ["n3"]), (5, ["n4", "n5"]), (3, ["n1"]), (5, ["n1", "n2"])])
+@pytest.mark.parametrize("pause", [0, 1])
+def test_readers_and_operators_find_the_leader_of_the_majority(simulated, servers, minority, pause):
+    cluster = simulated(servers, timing=Timing())
+    cluster.put("x", "1", cluster.elect("n1"))
+    majority = [server for server in cluster.servers if server not in minority]
+    cluster.partition(minority, majority)
+    cluster.run_for(pause)
+    assert cluster.read("x", timeout=1) == "1"
+    assert cluster.transfer() in majority
+    assert cluster.remove(*minority).servers == tuple(majority)
+
+
+def test_a_follower_whose_messages_are_held_back_counts_as_disconnected(simulated):
+    cluster = simulated(timing=Timing())
+    cluster.put("x", "1", cluster.elect("n1"))
+    cluster.network.hold("n1", "n3")
+    cluster.run_for(1)
+    assert cluster.read("x") == "1"
+
+
+def test_a_read_is_repeated_if_its_leader_is_isolated_meanwhile(simulated):
+    cluster = simulated(timing=Timing())
+    cluster.put("x", "1", cluster.elect("n1"))
+    reading = cluster.begin(lambda: cluster.read("x", timeout=3))
+    cluster.run_for(0.0005)
+    cluster.isolate("n1")
+    assert reading.result() == "1"
+
+
+def test_after_a_repair_no_request_goes_to_a_leader_that_is_about_to_be_deposed(simulated):
+    cluster = simulated(timing=Timing())
+    cluster.put("x", "1", cluster.elect("n1"))
+    cluster.isolate("n3")
+    cluster.run_for(2)
+    term = cluster.state("n3").current_term
+    cluster.heal()
+    assert cluster.state(cluster.find_leader()).current_term >= term
+
+
+def test_wait_for_leader_still_wants_the_newest_term_and_says_what_it_saw(simulated):
+    cluster = simulated(timing=Timing())
+    cluster.elect("n1")
+    cluster.isolate("n3")
+    cluster.run_for(1)
+    with pytest.raises(TimeoutError, match=r"n1 is leader in term 1, .* n3 is candidate in term \d+\. .*among.*elect"):
+        cluster.wait_for_leader(timeout=1)
+    assert cluster.wait_for_leader(among=["n1", "n2"]) == "n1"
+
+
+def test_the_leader_of_a_minority_can_be_watched_failing(cluster):
+    cluster.put("x", "1", cluster.elect("n1"))
+    cluster.isolate("n1")
+    with pytest.raises(NotExecuted, match="no majority confirmed"):
+        cluster.read("x", timeout=1)
+    cluster.elect("n2")
+    with pytest.raises(OutcomeUnknown):
+        cluster.put("x", "2", via="n1")
+    assert cluster.read("x") == "1" and cluster.terms_of("n1") == [1, 1, 1]
+
+
+def test_without_a_majority_the_shell_writes_to_the_leader_that_is_left():
+    with shell_on() as (cluster, type_in):
+        type_in("cut 1")
+        type_in("cut 2")
+        cluster.run_for(5)
+        assert "may have been executed" in type_in("put x 1")
+        assert "x=1)" in type_in("log")
+        assert "not executed: a majority must be running" in type_in("remove 3")
+
+
+def test_the_shell_shows_a_write_fail_at_a_leader_that_was_just_cut_off_and_repeats_it():
+    with shell_on() as (cluster, type_in):
+        leader = cluster.wait_for_leader()
+        type_in(f"cut {leader}")
+        assert f"{leader}: the command was not committed" in type_in("put x 7")
+        assert "(1 x=7" in type_in("log") and "x=7]" in type_in("log")
+
+
+@pytest.mark.parametrize("one, other", list(combinations("123", 2)))
+def test_one_cut_link_does_not_stop_the_shell(one, other):
+    with shell_on() as (cluster, type_in):
+        assert f"between {{n{one}}} and {{n{other}}}" in type_in(f"partition {one} {other}")
+        cluster.run_for(5)
+        assert "   1" in type_in("increment x").splitlines()
+
+
+def test_the_shell_understands_other_words_and_hides_no_rejection(monkeypatch):
+    monkeypatch.setattr("raft_threads.state_machine.MAX_COMMAND_BYTES", 5)
+    with shell_on() as (_, type_in):
+        assert "a value has at most 5 bytes" in type_in("append x 123456")
+        assert "write: cut A" in type_in("partition 1 2 | 3")
+        assert type_in("exit") == type_in("q") == "the end"

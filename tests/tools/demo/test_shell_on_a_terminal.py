@@ -1,0 +1,68 @@
+"""What a person sees of the shell while servers print. tmux is the terminal, since it can say what its screen shows."""
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+
+import pytest
+from processes import ROOT, environment
+from raw_sockets import PATIENCE
+from terminals import Terminal
+
+SHELL = ["run_demo.py", "shell", "--pace", "fast"]
+
+
+class Screen:
+    def __init__(self, socket):
+        self._socket = socket
+
+    def tmux(self, *words):
+        command = ["tmux", "-f", os.devnull, "-S", self._socket, *words]
+        return subprocess.run(command, cwd=ROOT, env=environment(), capture_output=True, text=True, check=True).stdout
+
+    def wait_for(self, holds):
+        deadline = time.monotonic() + PATIENCE
+        while not holds(text := self.tmux("capture-pane", "-p").rstrip()):
+            assert time.monotonic() < deadline, text
+        return text
+
+
+@pytest.fixture(name="screen")
+def shell_in_80_by_24():
+    pytest.importorskip("readline")
+    if shutil.which("tmux") is None:
+        pytest.skip("there is no tmux")
+    with tempfile.TemporaryDirectory() as folder:  # tmp_path may be too long for a socket
+        screen = Screen(f"{folder}/tmux")
+        screen.tmux("new-session", "-d", "-x", "80", "-y", "24", sys.executable, *SHELL)
+        yield screen
+        screen.tmux("kill-server")
+
+
+def newest_term(text):
+    return max(map(int, re.findall(r"term (\d+)", text)), default=0)
+
+
+@pytest.mark.parametrize("value", ["ac", "x" * 90 + "ac"], ids=["one row", "two rows"])
+def test_elections_appear_above_the_prompt_and_leave_text_and_cursor_alone(screen, value):
+    screen.wait_for(lambda text: text.endswith("raft>"))
+    screen.tmux("send-keys", "cut 1", "Enter", "cut 2", "Enter")
+    screen.wait_for(lambda text: "between {n2}" in screen.tmux("capture-pane", "-p", "-S", "-"))
+    screen.tmux("send-keys", f"put x {value}", "Left")
+    typed = screen.wait_for(lambda text: text.endswith("ac"))
+    screen.wait_for(lambda text: newest_term(text) > newest_term(typed) + 3)
+    screen.tmux("send-keys", "b")
+    screen.wait_for(lambda text: text.replace("\n", "").endswith(f"raft> put x {value[:-1]}bc"))
+
+
+def test_without_readline_the_shell_prints_plain_lines():
+    code = "import os, runpy, sys; sys.modules['readline'] = None; os.environ['TERM'] = 'xterm'; del sys.argv[0]"
+    with Terminal([sys.executable, "-c", f"{code}; runpy.run_path(sys.argv[0], run_name='__main__')", *SHELL]) as shell:
+        shell.read_until("raft> ")
+        shell.type("status")
+        shell.type("q")
+        assert shell.end() == 0 and "last entry" in shell.text and "\x1b" not in shell.text
