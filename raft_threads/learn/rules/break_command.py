@@ -92,6 +92,8 @@ def perform(rule: Rule, schedule: Schedule, diagram: Optional[Path], whole: bool
     lines = draw_text(recorded)
     decisive = first_difference(lines, draw_text(Run(sound.recorded)))
     print("\n".join(story(schedule, outcome, marked(lines, decisive, whole))))
+    if rule.also_loses and outcome.lost is not None:
+        print("\n".join(["", *wrapped(" ".join(rule.other_losses))]))
     if schedule.then and outcome.lost is not None:
         with rule.left_out():
             end = play(schedule, outcome.seed, checks=False, to_the_end=True).cluster

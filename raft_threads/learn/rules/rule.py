@@ -55,7 +55,8 @@ class Rule:
 
     To leave the rule out, the decorated function takes the place of `function`, or of another one that `replaces`
     names. Its docstring says what servers do then. `also` has further replacements, by dotted name. `schedule` shows
-    what is lost. Without a schedule, `unseen` says why nothing is.
+    what is lost. Without a schedule, `unseen` says why nothing is. `also_loses` has the other properties that the
+    schedule's story violates, each with the reason.
     """
 
     id: str
@@ -68,6 +69,7 @@ class Rule:
     replaces: str = ""
     also: Mapping[str, Callable[..., Any]] = field(default_factory=dict)
     replacements: Mapping[str, Callable[..., Any]] = field(default_factory=dict)
+    also_loses: Mapping[str, str] = field(default_factory=dict)
 
     def __call__(self, instead: Callable[..., Any]) -> Rule:
         """Return the rule, with `instead` as the function that leaves it out."""
@@ -87,6 +89,11 @@ class Rule:
     def loses(self) -> str:
         """The property that is lost without the rule; empty if none is."""
         return "" if self.schedule is None else self.schedule.loses
+
+    @property
+    def other_losses(self) -> list[str]:
+        """A sentence for each property in `also_loses`."""
+        return [f"{name} is violated, too: {reason}." for name, reason in self.also_loses.items()]
 
     def left_out(self) -> AbstractContextManager[None]:
         """Leave the rule out in all servers of this process, as long as the context is open."""

@@ -90,4 +90,5 @@ def sheet(rule: Rule) -> list[str]:
     else:
         lines.append("Its tests are not installed: they are in a checkout of the project.")
     lost = f"{rule.loses} is violated." if rule.loses else "A run without it violates no property."
+    lost += "".join(f" So is {name}." for name in rule.also_loses)
     return [*lines, "", "Without it:", *wrapped(f"{rule.does} {lost}"), f"{MARGIN}{hint('break', rule.id)}"]

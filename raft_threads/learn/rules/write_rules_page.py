@@ -29,8 +29,9 @@ Most rules are small functions over plain state. Those that describe what a thre
 heartbeats, are in `raft_threads/server`, and F2.State.4 is a default value in the class `State`.
 
 The last column names what a run without the rule violates: a property of Fig. 3, **Liveness** (the cluster makes no
-progress), **Linearizability** (no order of the clients' operations explains their results) or **Persistence** (a disk
-lacks something that its server has acknowledged).
+progress, or deposes a healthy leader), **Linearizability** (no order of the clients' operations explains their results)
+or **Persistence** (a server loses its term or vote in a restart, or an acknowledged entry that no later leader has
+replaced). If a run violates two, `break` stops at the one that is listed first.
 """
 MADE_BY = """
 ---
@@ -67,7 +68,8 @@ def of_threads() -> Iterator[str]:
 def row(rule: Rule) -> str:
     """Return a rule's line of the table."""
     function = f"[`{resolve(rule.function).__qualname__}`](../{path_of(rule.function)})"
-    return f"| {rule.id} | {rule.says} | {function} | {rule.loses or 'nothing'} |"
+    violated = ", ".join([rule.loses or "nothing", *rule.also_loses])
+    return f"| {rule.id} | {rule.says} | {function} | {violated} |"
 
 
 if __name__ == "__main__":

@@ -49,7 +49,10 @@ def must_catch_up(cluster: DirectedCluster, server: str, leader: str, seconds: f
 
 @schedule(LIVENESS, options=Options(max_chunk_bytes=10))
 def a_deposed_leader_goes_on_sending(cluster: DirectedCluster) -> str:
-    """n2 is elected, but the old leader n1 does not hear of it. Both send n3 a snapshot, in many chunks."""
+    """n2 is elected, but the old leader n1 does not hear of it. Both send n3 a snapshot, in many chunks.
+
+    n3 keeps one partial snapshot at a time, and never mixes the chunks of two.
+    """
     leave_n3_behind(cluster, "x" * 1200)
     cluster.reach("n2", last_applied=2)
     cluster.take_snapshot("n2")
@@ -78,7 +81,10 @@ def accept_chunks_of_any_term(state: State, request: InstallSnapshot) -> Install
 
 @schedule(LIVENESS, options=Options(max_chunk_bytes=100))
 def n3_needs_the_snapshot(cluster: DirectedCluster) -> str:
-    """While n3 is partitioned off, n1 discards entries that n3 lacks. Then the partition heals."""
+    """While n3 is partitioned off, n1 discards entries that n3 lacks. Then the partition heals.
+
+    n1's snapshot is too large for one chunk.
+    """
     leave_n3_behind(cluster)
     cluster.heal()
     must_catch_up(cluster, "n3", "n1")
@@ -99,7 +105,10 @@ def create_no_file(state: State, request: InstallSnapshot) -> None:
 
 @schedule(LIVENESS, options=Options(max_chunk_bytes=100))
 def every_other_reply_is_lost(cluster: DirectedCluster) -> str:
-    """n1 sends n3 a snapshot. Every other reply from n3 is lost, so n1 sends those chunks again."""
+    """n1 sends n3 a snapshot. Every other reply from n3 is lost, so n1 sends those chunks again.
+
+    n3 installs a snapshot only if its checksums are right.
+    """
     leave_n3_behind(cluster)
     replies = count()
     cluster.network.hold(

@@ -11,6 +11,7 @@ from raft_threads.learn.checks.properties import (
     LEADER_COMPLETENESS,
     LIVENESS,
     LOG_MATCHING,
+    PERSISTENCE,
     STATE_MACHINE_SAFETY,
 )
 from raft_threads.learn.rules.rule import Rule, replaced, schedule
@@ -128,7 +129,10 @@ def accept_any_log(log: Log, last_log_index: int, last_log_term: int) -> bool:
 
 @schedule(LEADER_COMPLETENESS)
 def a_deposed_leader_is_heard_late(cluster: DirectedCluster) -> str:
-    """n1's entry 2 is delayed on its way to n3. Before it arrives, n2 is elected and commits a different entry 2."""
+    """n1's entry 2 is delayed on its way to n3. Before it arrives, n2 is elected and commits a different entry 2.
+
+    Then n2 is partitioned off, and n1 asks n3 for its vote.
+    """
     cluster.begin("n1")
     cluster.hold("n1", "n3", entry=2)
     cluster.cut_one_way([("n1", "n2"), ("n2", "n1")])
@@ -153,6 +157,7 @@ def a_deposed_leader_is_heard_late(cluster: DirectedCluster) -> str:
     "newer leader has committed.",
     function="raft_threads.replication.handle_append_entries",
     schedule=a_deposed_leader_is_heard_late,
+    also_loses={PERSISTENCE: "before that, n3 has deleted n2's entry 2, which it had acknowledged"},
 )
 def follow_any_term(state: State, request: AppendEntries) -> AppendEntriesReply:
     """A follower accepts entries from a leader of any term."""
@@ -171,7 +176,10 @@ def leave_a_leader_behind(cluster: DirectedCluster) -> None:
 
 @schedule(LOG_MATCHING)
 def a_third_leader_continues(cluster: DirectedCluster) -> str:
-    """While partitioned off, n1 appends an entry 2. When it reconnects, the new leader n3 first sends it entry 3."""
+    """While partitioned off, n1 appends an entry 2. When it reconnects, the new leader n3 first sends it entry 3.
+
+    n3 has committed a different entry 2. If n1 rejects entry 3, n3 sends both.
+    """
     leave_a_leader_behind(cluster)
     cluster.reach("n3", last_index=2)
     cluster.start_election("n3")
@@ -188,6 +196,7 @@ def a_third_leader_continues(cluster: DirectedCluster) -> str:
     "in common.",
     function="raft_threads.replication.matches_previous_entry",
     schedule=a_third_leader_continues,
+    also_loses={STATE_MACHINE_SAFETY: "n1 then applies its own entry 2, and not the committed one"},
 )
 def skip_the_consistency_check(log: Log, prev_log_index: int, prev_log_term: int) -> bool:
     """A follower appends new entries without checking the entry before them."""
@@ -202,6 +211,7 @@ def skip_the_consistency_check(log: Log, prev_log_index: int, prev_log_term: int
     "committed entry.",
     function="raft_threads.replication.delete_conflicting_entries",
     schedule=a_third_leader_continues,
+    also_loses={STATE_MACHINE_SAFETY: "n1 then applies its own entry 2, and not the committed one"},
 )
 def delete_nothing(log: Log, entries: Sequence[LogEntry]) -> None:
     """A follower keeps entries that conflict with the leader's."""
@@ -209,7 +219,10 @@ def delete_nothing(log: Log, entries: Sequence[LogEntry]) -> None:
 
 @schedule(LEADER_COMPLETENESS)
 def a_short_message_arrives_after_a_longer_one(cluster: DirectedCluster) -> str:
-    """n1 sends entry 1 to n2, and later entries 1 and 2. The later message arrives first, and n1 commits both."""
+    """n1 sends entry 1 to n2, and later entries 1 and 2. The later message arrives first, and n1 commits both.
+
+    Then the earlier message arrives, n1 is partitioned off, and n2 starts an election.
+    """
     cluster.connect_only("n1", "n2")
     cluster.hold("n1", "n2", kind=AppendEntries)
     cluster.start_election("n1")
@@ -231,6 +244,7 @@ def a_short_message_arrives_after_a_longer_one(cluster: DirectedCluster) -> str:
     "in the meantime.",
     function="raft_threads.replication.append_new_entries",
     schedule=a_short_message_arrives_after_a_longer_one,
+    also_loses={PERSISTENCE: "before that, n2 has deleted entry 2, which it had acknowledged"},
 )
 def end_the_log_with_the_message(log: Log, entries: Sequence[LogEntry]) -> None:
     """A follower truncates its log at the first entry of each message, even if there is no conflict."""

@@ -44,7 +44,10 @@ _work = PeerThread.work
 
 @schedule(STATE_MACHINE_SAFETY)
 def an_entry_does_not_leave_its_leader(cluster: DirectedCluster) -> str:
-    """n1 commits its first entry, and has a second one that no other server gets. Then n2 is elected."""
+    """n1 commits its first entry, and has a second one that no other server gets. Then n2 is elected.
+
+    n2 commits a different entry 2.
+    """
     cluster.hold("n1", "n2", "n3", entry=2)
     cluster.start_election("n1")
     cluster.propose(b"lost", via="n1")
@@ -154,13 +157,19 @@ def votes_are_split(cluster: DirectedCluster) -> str:
     return f"{cluster.wait_for_leader()} was elected in a later term."
 
 
+@schedule(LIVENESS, timing=PAPER)
+def no_server_leads_yet(cluster: DirectedCluster) -> str:
+    """All servers start as followers, and are connected. Their election timeouts elapse."""
+    return f"{cluster.wait_for_leader()} started an election, and won it."
+
+
 @Rule(
     "F2.Candidates.1",
     "§5.2",
     "On becoming a candidate, start an election, in the four steps F2.Candidates.1.1 to 1.4.",
     why="Followers only wait for requests, so there is never a leader unless some server starts an election.",
     function="raft_threads.server.election_thread.ElectionThread.start_election",
-    schedule=votes_are_split,
+    schedule=no_server_leads_yet,
 )
 def wait_again(self: ElectionThread) -> None:
     """When its election timeout elapses, a server waits for the next one."""
@@ -249,6 +258,15 @@ def ask_no_server(state: State, peer: str) -> bool:
     return False
 
 
+@schedule(ELECTION_SAFETY)
+def a_candidate_on_each_side(cluster: DirectedCluster) -> str:
+    """n1 is partitioned off, and starts an election in term 1. n2 starts one in the same term."""
+    cluster.isolate("n1")
+    cluster.start_election("n1")
+    cluster.start_election("n2")
+    return "n1 had only its own vote, and remained a candidate. n2 was elected with the vote of n3."
+
+
 @Rule(
     "F2.Candidates.2",
     "§5.2",
@@ -256,7 +274,7 @@ def ask_no_server(state: State, peer: str) -> bool:
     why="Any two majorities have a server in common, and that server votes only once. So a term has at most one "
     "leader.",
     function="raft_threads.election.become_leader_if_elected",
-    schedule=two_candidates_in_one_term,
+    schedule=a_candidate_on_each_side,
 )
 def lead_with_one_vote(state: State) -> None:
     """A candidate wins with its own vote alone."""
@@ -452,6 +470,7 @@ def figure_8_with_three_servers(cluster: DirectedCluster) -> str:
     "(Fig. 8). Once a majority stores an entry of the current term, no server that lacks it can be elected.",
     function="raft_threads.replication.advance_commit_index",
     schedule=figure_8_with_three_servers,
+    also_loses={STATE_MACHINE_SAFETY: "n2 then applies n3's entry 1, although n1 has applied its own"},
 )
 def commit_by_counting(state: State) -> None:
     """A leader commits every entry that a majority stores, whatever its term."""

@@ -10,6 +10,7 @@ from raft_threads.learn.checks.properties import (
     ELECTION_SAFETY,
     LEADER_COMPLETENESS,
     LINEARIZABILITY,
+    PERSISTENCE,
     STATE_MACHINE_SAFETY,
 )
 from raft_threads.learn.rules.rule import Rule, schedule
@@ -47,6 +48,7 @@ def a_voter_restarts(cluster: DirectedCluster) -> str:
     function="raft_threads.state.State.term_and_vote_are_saved",
     replaces="raft_threads.state.State.__post_init__",
     schedule=a_voter_restarts,
+    also_loses={PERSISTENCE: "before that, n2 has lost its term in the restart"},
 )
 def forget_the_term(self: State, servers: Iterable[str]) -> None:
     """A server that restarts is in term 0 again."""
@@ -63,6 +65,7 @@ def forget_the_term(self: State, servers: Iterable[str]) -> None:
     function="raft_threads.server.disk_thread.Disk.write",
     replaces="raft_threads.state.State.__post_init__",
     schedule=a_voter_restarts,
+    also_loses={PERSISTENCE: "before that, n2 has lost its vote in the restart"},
 )
 def forget_the_vote(self: State, servers: Iterable[str]) -> None:
     """A server that restarts has forgotten its vote."""
@@ -72,7 +75,10 @@ def forget_the_vote(self: State, servers: Iterable[str]) -> None:
 
 @schedule(LEADER_COMPLETENESS)
 def the_followers_crash(cluster: DirectedCluster) -> str:
-    """n1 commits an entry that n2 and n3 have acknowledged. Both crash, and restart without n1."""
+    """n1 commits an entry that n2 and n3 have acknowledged. Both crash, and restart without n1.
+
+    Then n2 starts an election.
+    """
     cluster.begin("n1")
     cluster.isolate("n1")
     for follower in ("n2", "n3"):
@@ -91,6 +97,7 @@ def the_followers_crash(cluster: DirectedCluster) -> str:
     "crash.",
     function="raft_threads.log.Log.is_saved",
     schedule=the_followers_crash,
+    also_loses={PERSISTENCE: "before that, n2 and n3 have lost the entry that they had acknowledged"},
 )
 def do_not_wait_for_the_log(self: Log) -> bool:
     """A server answers once its term and vote are on disk, and does not wait for its log."""

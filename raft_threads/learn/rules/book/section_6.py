@@ -37,7 +37,10 @@ def hold_replies(cluster: DirectedCluster, follower: str, leader: str, entry: in
 
 @schedule(ELECTION_SAFETY, servers=FIVE, bootstrap=THREE)
 def two_majorities(cluster: DirectedCluster) -> str:
-    """Fig. 10: n4 and n5 are added to n1, n2 and n3. n1 and n2 don't know that yet. n1 and n4 start elections."""
+    """Fig. 10: n4 and n5 are added to n1, n2 and n3. n1 and n2 don't know that yet.
+
+    The two are partitioned off, and n1 and n4 start elections in the same term.
+    """
     cluster.begin("n3")
     cluster.hold("n3", "n1", "n2", entry=2)
     for follower in ("n4", "n5"):
@@ -71,7 +74,7 @@ def switch_in_one_step(state: State) -> None:
 
 @schedule(LIVENESS, servers=("n1", "n2"), bootstrap=["n1"], timing=PAPER)
 def a_leader_is_replaced(cluster: DirectedCluster) -> str:
-    """A membership change replaces n1, the only server, with n2. Both are up and connected."""
+    """A membership change is to replace n1, the only server, with n2. Both are up and connected."""
     cluster.wait_for_leader()
     cluster.begin_change("n2", via="n1")
     cluster.run_until(lambda: uses(cluster, "n2", "n2"), "n2 has C_new", 0.5)
@@ -210,7 +213,10 @@ def leave_at_once(state: State) -> None:
 
 @schedule(LEADER_COMPLETENESS, servers=FIVE[:4], bootstrap=THREE)
 def a_new_server_stores_an_entry(cluster: DirectedCluster) -> str:
-    """n4 is catching up to join n1, n2 and n3. n1's entry 2 reaches only n4, and then both are partitioned off."""
+    """n4 is catching up to join n1, n2 and n3. n1's entry 2 reaches only n4, and then both are partitioned off.
+
+    n2 and n3 elect a leader.
+    """
     cluster.begin("n1")
     cluster.hold("n1", "n2", "n3", entry=2)
     cluster.propose(b"x", via="n1")

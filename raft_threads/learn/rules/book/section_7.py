@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING
 from raft_threads import compaction, state_machine
 from raft_threads.learn.checks.properties import (
     LEADER_COMPLETENESS,
+    LINEARIZABILITY,
     LIVENESS,
     PERSISTENCE,
-    STATE_MACHINE_SAFETY,
     InvariantViolation,
 )
 from raft_threads.learn.rules.book.figure_13 import n3_needs_the_snapshot
@@ -34,24 +34,23 @@ _discard_up_to = Log.discard_up_to
 _work = SnapshotThread.work
 
 
-@schedule(STATE_MACHINE_SAFETY, seeds=20, servers=("n1", "n2"))
+@schedule(LINEARIZABILITY, seeds=20, servers=("n1", "n2"))
 def a_snapshot_amid_commands(cluster: DirectedCluster) -> str:
-    """A client increments a counter. n1 takes a snapshot between committing and applying that, and restarts.
+    """A client appends "a" to x. n1 begins a snapshot between committing and applying that, and writes it afterwards.
 
-    Then a client increments the counter again.
+    Then n1 restarts, is elected again, and answers a read of x.
     """
     cluster.begin("n1")
-    cluster.propose(state_machine.increment_command("counter"), via="n1")
+    cluster.propose(state_machine.append_command("x", "a"), via="n1")
     cluster.run_for(0.001)
     cluster.send(TakeSnapshot(60), "n1", "operator")
     cluster.reach("n1", commit_index=2)
     cluster.run_for(0.01)
     cluster.crash("n1")
     cluster.start_again("n1")
-    cluster.elect("n2")
-    cluster.propose(state_machine.increment_command("counter"), via="n2")
-    cluster.reach("n1", "n2", last_applied=cluster.state("n2").log.last_index)
-    return "n1 restored the snapshot, and applied the entries after it. The counter is 2 on both servers."
+    cluster.elect("n1")
+    cluster.must_read(cluster.read("x", "n1"), "a", known="a was appended to x once")
+    return "n1 restored the snapshot, and applied the entries after it. The client read a."
 
 
 @Rule(
@@ -62,6 +61,7 @@ def a_snapshot_amid_commands(cluster: DirectedCluster) -> str:
     "entries would be skipped after a restart.",
     function="raft_threads.compaction.snapshot_metadata",
     schedule=a_snapshot_amid_commands,
+    also_loses={PERSISTENCE: "before that, n1 has discarded an acknowledged entry that its snapshot lacks"},
 )
 def claim_what_is_committed(state: State) -> SnapshotMetadata:
     """A snapshot claims to cover all committed entries, applied or not."""
@@ -133,6 +133,7 @@ def two_old_servers_restart_from_snapshots(cluster: DirectedCluster) -> str:
     function="raft_threads.log.Log.configuration_at",
     replaces="raft_threads.compaction.snapshot_metadata",
     schedule=two_old_servers_restart_from_snapshots,
+    also_loses={PERSISTENCE: "before that, n1 and n2 have lost the configuration that they had acknowledged"},
 )
 def include_the_first_configuration(state: State) -> SnapshotMetadata:
     """A snapshot includes the configuration that the cluster began with."""

@@ -7,7 +7,13 @@ from contextlib import AbstractContextManager, suppress
 from typing import TYPE_CHECKING, Optional
 
 from raft_threads import state_machine
-from raft_threads.learn.checks.properties import LINEARIZABILITY, LIVENESS, LOG_MATCHING, InvariantViolation
+from raft_threads.learn.checks.properties import (
+    LINEARIZABILITY,
+    LIVENESS,
+    LOG_MATCHING,
+    STATE_MACHINE_SAFETY,
+    InvariantViolation,
+)
 from raft_threads.learn.rules.rule import Rule, schedule
 from raft_threads.messages import AppendEntries
 from raft_threads.server.client.leader_connections import LeaderConnections
@@ -65,6 +71,7 @@ def a_follower_is_asked(cluster: DirectedCluster) -> str:
     why="Only the leader creates entries, and it is the first to know what is committed.",
     function="raft_threads.server.peers.refuse_unless_leader",
     schedule=a_follower_is_asked,
+    also_loses={STATE_MACHINE_SAFETY: "n1 and n2 then apply different commands at index 2"},
 )
 def accept_everything(self: Monitor) -> None:
     """A follower accepts commands, and appends them to its own log."""
@@ -100,7 +107,7 @@ def stay_with_the_server(self: LeaderConnections, address: Address, connection: 
 
 @schedule(LINEARIZABILITY)
 def a_reply_is_lost(cluster: DirectedCluster) -> str:
-    """A client appends "a" to x. The reply is lost, so the client sends the command again. Then it reads x."""
+    """A client sets y, and appends "a" to x. That reply is lost, so it sends the command again. Then it reads x."""
     cluster.begin("n1")
     with cluster.client(name="main") as client:
         client.put("y", "1")
