@@ -13,7 +13,7 @@ from raft_threads.learn.quiz.questions_on_commitment import how_far_a_leader_com
 from raft_threads.learn.quiz.questions_on_elections import who_can_win, who_votes
 from raft_threads.learn.quiz.questions_on_followers import what_a_follower_does
 from raft_threads.learn.quiz.questions_on_logs import which_logs_occur
-from raft_threads.learn.quiz.questions_on_losses import what_is_lost
+from raft_threads.learn.quiz.questions_on_losses import rules_of, what_is_lost
 from raft_threads.learn.rules import RULES
 from raft_threads.learn.rules.find_code_and_tests import place_of
 
@@ -42,6 +42,8 @@ TOPICS.update(
     (name, Topic(f"what goes wrong without a rule of {section}", section, partial(what_is_lost, section=section)))
     for name, section in SECTIONS.items()
 )
+# The topics that have one question for each rule of a section. The others make up ever new ones.
+_OF_RULES = {"without": "", **SECTIONS}
 
 
 class Ended(Exception):
@@ -60,6 +62,33 @@ def topics_for(seed: object, topics: Sequence[str]) -> Iterator[str]:
         yield from dice.sample(topics, len(topics))
 
 
+def count_questions(topics: Sequence[str], most: int) -> int:
+    """Return how many different questions `topics` have, up to `most`."""
+    if not all(topic in _OF_RULES for topic in topics):
+        return most
+    return min(most, len({rule.id for topic in topics for rule in rules_of(_OF_RULES[topic])}))
+
+
+def questions_for(seed: object, topics: Sequence[str]) -> Iterator[tuple[str, Question]]:
+    """Yield topics and their questions forever. A rule comes again only if no other question is left."""
+    asked: set[str] = set()
+
+    def is_used_up(topic: str) -> bool:
+        return topic in _OF_RULES and all(rule.id in asked for rule in rules_of(_OF_RULES[topic]))
+
+    for number, topic in enumerate(topics_for(seed, topics), 1):
+        if all(map(is_used_up, topics)):
+            asked.clear()
+        if is_used_up(topic):
+            continue
+        question = draw_question(seed, number, topic)
+        if topic in _OF_RULES:
+            if asked.issuperset(question.rules):
+                question = what_is_lost(random.Random(f"{seed} {number}"), _OF_RULES[topic], asked)
+            asked.update(question.rules)
+        yield topic, question
+
+
 class Quiz:
     """Asks `questions` questions of `topics`, reading answers from `keys` and writing to `out`."""
 
@@ -69,6 +98,7 @@ class Quiz:
         self._topics = topics
         self._keys = keys
         self._say = partial(print, sep="\n", file=out, flush=True)
+        self._out = out
         self.answered = 0
         self.right = 0
 
@@ -79,37 +109,49 @@ class Quiz:
             f"run. `--seed {self._seed}` asks the same questions again."
         )
         self._say(*wrapped(introduction))
-        for number, topic in zip(range(1, self._questions + 1), topics_for(self._seed, self._topics)):
-            about, question = TOPICS[topic], draw_question(self._seed, number, topic)
+        for number, (topic, question) in zip(range(1, self._questions + 1), questions_for(self._seed, self._topics)):
+            about = TOPICS[topic]
             self._say("", f"== Question {number} of {self._questions}: {about.asks}  [{about.sections}]")
-            self._ask(question)
+            verdict = self._ask(question)
+            if number < self._questions and self._keys.isatty() and self._out.isatty():
+                # The next question would push the verdict off the screen. A long explanation may have done so, too.
+                self._read(f"{verdict} Press Enter for the next question:")
 
-    def _ask(self, question: Question) -> None:
+    def _ask(self, question: Question) -> str:
+        """Ask `question`, and explain its answer. Return the verdict."""
         self._show(question.asked)
         if isinstance(question.answers, Choice) and question.answers.options:
             self._show([options_of(question.answers)])
         answer = self._answer_to(question)
         self.answered += 1
-        self.right += answer == question.answers.right
-        verdict = "Right" if answer == question.answers.right else "The answer is" if answer is None else "Wrong. It is"
-        self._show([f"{verdict}: {question.answers.right}.", *question.why, ["Read:"]])
+        right = question.right_answers
+        self.right += answer in right
+        verdict = "Right" if answer in right else "The answer is" if answer is None else "Wrong. It is"
+        verdict += f": {' or '.join(right)}."
+        self._show([verdict, *question.why, ["Read:"]])
         for rule in map(RULES.__getitem__, question.rules):  # never wrapped: the places are to be copied
             place = place_of(rule.function)
             self._say(f"{MARGIN}  {rule.id} ({rule.read}), {place.path}:{place.line}")
+        return verdict
 
     def _answer_to(self, question: Question) -> Optional[str]:
         """Return the answer, None if the player doesn't know it; ask again until it can be understood."""
         while True:
-            self._say(f"\n{MARGIN}Your answer ({question.answers.hint}):", end=" ")
-            text = self._keys.readline()
-            if not self._keys.isatty():
-                self._say(text.strip())
-            if not text or text.strip().lower() in ENDS:
-                raise Ended
+            text = self._read(f"Your answer ({question.answers.hint}):")
             answer = question.answers.understand(text)
             if answer is not None or text.strip() == "?":
                 return answer
             self._say(*wrapped(f"Please type {question.answers.hint} (or ? or q)."))
+
+    def _read(self, prompt: str) -> str:
+        """Return the next line of the player. Raises Ended."""
+        self._say(f"\n{MARGIN}{prompt}", end=" ")
+        text = self._keys.readline()
+        if not self._keys.isatty():
+            self._say(text.strip())
+        if not text or text.strip().lower() in ENDS:
+            raise Ended
+        return text
 
     def _show(self, blocks: Sequence[Block]) -> None:
         for block in blocks:

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 
 from raft_threads.cli.hints import prog
 from raft_threads.cli.programs import INTERRUPTED
-from raft_threads.learn.quiz.asking import SECTIONS, TOPICS, Ended, Quiz
+from raft_threads.learn.quiz.asking import SECTIONS, TOPICS, Ended, Quiz, count_questions
 
 DONE = 0
 QUESTIONS, MOST_QUESTIONS = 10, 1000
@@ -18,13 +18,14 @@ LARGEST_NEW_SEED = 9999
 
 def main(argv: Sequence[str]) -> int:
     """Hold the quiz that `argv` asks for; return 0, or 130 if it was interrupted."""
-    arguments = build_parser().parse_args(argv)
+    arguments = build_parser().parse_args(argv, argparse.Namespace(questions=None))  # None: the topics decide
     if arguments.list:
         print("\n".join(f"{name:10}{topic.asks} ({topic.sections})" for name, topic in TOPICS.items()))
         return DONE
     seed = random.randint(1, LARGEST_NEW_SEED) if arguments.seed is None else arguments.seed
     topics = arguments.topic or [topic for topic in TOPICS if topic not in SECTIONS]
-    quiz = Quiz(seed, arguments.questions, topics, sys.stdin, sys.stdout)
+    questions = arguments.questions or count_questions(topics, QUESTIONS)
+    quiz = Quiz(seed, questions, topics, sys.stdin, sys.stdout)
     exit_code = DONE
     try:
         quiz.run()
@@ -60,7 +61,11 @@ def build_parser() -> argparse.ArgumentParser:
         help="ask only about this; may be given several times: " + ", ".join(TOPICS),
     )
     parser.add_argument(
-        "--questions", type=parse_questions, default=QUESTIONS, metavar="N", help=f"how many (default: {QUESTIONS})"
+        "--questions",
+        type=parse_questions,
+        default=QUESTIONS,
+        metavar="N",
+        help=f"how many (default: {QUESTIONS}, or fewer if the topics have no more)",
     )
     parser.add_argument("--seed", type=int, metavar="N", help="ask the questions of this seed (default: a new one)")
     return parser

@@ -21,6 +21,8 @@ class Choice:
     chosen: frozenset[str]
     several: bool = False
     options: Sequence[Sequence[str]] = ()
+    # Answers that count as well as `right`.
+    also_right: Sequence[str] = ()
 
     @property
     def right(self) -> str:
@@ -33,14 +35,16 @@ class Choice:
         return f"like {self.labels[0]} {self.labels[2]}; or none" if self.several else "a letter"
 
     def understand(self, text: str) -> Optional[str]:
-        """Return the labels in `text`, in whatever way they are written: `S1 S3`, `s1,s3`, `1 3`."""
-        if self.several and text.strip().lower() in ("none", "0", "-"):
+        """Return the labels in `text`, in whatever way they are written: `S1 S3`, `s1,s3`, `1 and 3`, `n1`, `c)`."""
+        text = re.sub(r"\band\b|[().;&]", " ", text.lower())
+        if self.several and text.strip() in ("none", "0", "-"):
             return "none"
         names = {label.lower(): label for label in self.labels}
         names.update({str(number): label for number, label in enumerate(self.labels, 1)})
+        names.update({f"n{label[1:]}": label for label in self.labels if label.startswith("S")})  # as in the demo
         pattern = "|".join(names)
-        found = {names[name] for name in re.findall(pattern, text.lower())}
-        understood = found and not re.sub(rf"{pattern}|[\s,]", "", text.lower())
+        found = {names[name] for name in re.findall(pattern, text)}
+        understood = found and not re.sub(rf"{pattern}|[\s,]", "", text)
         return self._written(found) if understood and (self.several or len(found) == 1) else None
 
     def _written(self, labels: Collection[str]) -> str:
@@ -72,8 +76,15 @@ class Question(NamedTuple):
     why: Sequence[Block]
     rules: Sequence[str]
 
+    @property
+    def right_answers(self) -> list[str]:
+        """All answers that count as right, as `understand` returns them."""
+        return [self.answers.right, *(self.answers.also_right if isinstance(self.answers, Choice) else ())]
 
-def one_of(options: Sequence[str], right: str) -> Choice:
-    """Return the answers to choose the `right` one of `options`."""
+
+def one_of(options: Sequence[str], right: str, also_right: Collection[str] = ()) -> Choice:
+    """Return the answers to choose the `right` one of `options`, or one that is `also_right`."""
     letters = LETTERS[: len(options)]
-    return Choice(letters, frozenset(letters[options.index(right)]), options=[[option] for option in options])
+    chosen = frozenset(letters[options.index(right)])
+    others = tuple(letters[options.index(option)] for option in also_right)
+    return Choice(letters, chosen, options=[[option] for option in options], also_right=others)

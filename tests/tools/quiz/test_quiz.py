@@ -9,6 +9,7 @@ import subprocess
 import sys
 from collections.abc import Iterable
 from functools import lru_cache
+from itertools import islice
 from pathlib import Path
 from typing import Any, Optional
 from unittest import mock
@@ -45,7 +46,7 @@ NAMES = Choice(["S1", "S2", "S3"], frozenset({"S1", "S3"}), several=True)
 def another_than(answers: Choice | Number) -> str:
     """Return a wrong answer as it is typed."""
     if isinstance(answers, Choice):
-        return next(label for label in answers.labels if label != answers.right)
+        return next(label for label in answers.labels if label not in (answers.right, *answers.also_right))
     return str(int(answers.right) + 1)
 
 
@@ -56,14 +57,14 @@ def test_the_answer_that_was_worked_out_is_right_and_another_is_wrong(
     """Each answer is followed by the rules it rests on, and a place for a breakpoint."""
     draw_once = lru_cache(maxsize=None)(draw_question)  # some answers are worked out by whole runs
     monkeypatch.setattr(asking, "draw_question", draw_once)
-    first, second = (draw_once(1, number, topic) for number in (1, 2))
+    (_, first), (_, second) = islice(asking.questions_for(1, [topic]), 2)
     out = io.StringIO()
     quiz = Quiz(1, 2, [topic], io.StringIO(f"{first.answers.right}\n{another_than(second.answers)}\n"), out)
     quiz.run()
     text = out.getvalue()
     assert (quiz.right, quiz.answered) == (1, 2), text
-    assert f"Right: {first.answers.right}." in text
-    assert f"Wrong. It is: {second.answers.right}." in text
+    assert f"Right: {' or '.join(first.right_answers)}." in text
+    assert f"Wrong. It is: {' or '.join(second.right_answers)}." in text
     for rule in {*first.rules, *second.rules}:
         place = place_of(RULES[rule].function)
         assert f"{rule} ({RULES[rule].read}), {place.path}:{place.line}" in text
@@ -83,13 +84,13 @@ def test_hundreds_of_seeds_ask_what_can_be_answered(topic: str) -> None:
 @pytest.mark.parametrize(
     "answers, typed, understood",
     [
-        *[(LETTERS, text, "a c") for text in ("a c", "A,C", "ac", "1 3", "c a")],
+        *[(LETTERS, text, "a c") for text in ("a c", "A,C", "ac", "1 3", "c a", "a) and c)")],
         *[(LETTERS, text, "none") for text in ("none", "-", "0", " None ")],
         *[(LETTERS, text, None) for text in ("", "e", "5", "a x", "maybe", "none a", "9" * 5000)],
-        *[(LETTER, text, "b") for text in ("b", " B ", "2")],
+        *[(LETTER, text, "b") for text in ("b", " B ", "2", "b)", "(B)", "b.")],
         *[(LETTER, text, None) for text in ("a b", "none", "", "§")],
-        *[(NAMES, text, "S1 S3") for text in ("S1 S3", "s1,s3", "1 3", "S3S1")],
-        *[(NAMES, text, None) for text in ("S4", "", "n1")],
+        *[(NAMES, text, "S1 S3") for text in ("S1 S3", "s1,s3", "1 3", "S3S1", "S1 and S3", "n1, N3")],
+        *[(NAMES, text, None) for text in ("S4", "", "n4", "and")],
         *[(Number(3), text, "3") for text in ("3", " 3 ", "03")],
         *[(Number(3), text, None) for text in ("", "three", "1 2", "9" * 5000)],
     ],
