@@ -93,6 +93,11 @@ def check_file(arguments: argparse.Namespace) -> int:
         print("\n".join(describe(window, history.unit)))
     for note in notes(verdict):
         print(note)
+    if history.time_goes_back_at is not None:
+        print(
+            f"Note: the time goes back at {history.unit} {history.time_goes_back_at}, but only the order of the "
+            f"{history.unit}s counts. If you have joined several clients' files, sort the {history.unit}s by time."
+        )
     for key in verdict.undecided:
         print(f"{name_of(key)}: undecided after {arguments.timeout:g} s; try a longer --timeout")
     if verdict.is_linearizable:

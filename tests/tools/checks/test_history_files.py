@@ -96,3 +96,13 @@ def test_what_is_no_history_is_refused_in_one_line(content: bytes, complaint: st
     with pytest.raises(BadHistory) as refused:
         read_history(content)
     assert str(refused.value).startswith(complaint) and "\n" not in str(refused.value)
+
+
+@pytest.mark.parametrize("times, is_noted", [([1, 4, 2, 3], True), ([1, 2, 2, None], False)])
+def test_times_that_go_back_get_a_note(say, tmp_path, times, is_noted) -> None:
+    """As in two clients' files that were joined."""
+    by_client = sorted(EVENTS, key=lambda event: event["process"])
+    file = tmp_path / "joined.jsonl"
+    file.write_text("\n".join(json.dumps({**event, "time": time}) for event, time in zip(by_client, times)), "utf-8")
+    said = say("check-history", file)
+    assert (said.code, "the time goes back at line 3" in said.out) == (0, is_noted)
