@@ -133,6 +133,9 @@ def test_a_server_sends_nothing_as_a_follower() -> None:
         mark = bench.recorder.mark()  # the former leader's last request may still be on its way to the transport
         assert bench.node.status().role == "follower"
         bench.transport.deliver("n2", append_entries(term=9, leader_id="n2"))
+        with bench.node.monitor.lock:  # a request that is due later would not be among the events yet
+            senders = [each for each in bench.node.monitor.workers if each.name.startswith(("peer", "heartbeat"))]
+            assert [thread.due_at() for thread in senders] == [NEVER_DUE] * 4
         assert bench.recorder.events(events.MessageSent, since=mark) == []
 
 

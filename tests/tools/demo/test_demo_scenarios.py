@@ -110,6 +110,7 @@ def test_check_trace_lets_a_server_restart_while_it_waits_to_be_added(say) -> No
     trace = io.StringIO()
     servers = ["n1", "n2", "n3", "n4"]
     with SimulatedCluster(servers, bootstrap=servers[:3], trace=TraceWriter(trace, servers, {})) as cluster:
+        cluster.run_for(0.1)  # or n4 would crash before its first start
         cluster.crash("n4")
         cluster.restart("n4")
         cluster.run_for(0.1)
