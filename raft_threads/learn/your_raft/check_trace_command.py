@@ -19,7 +19,7 @@ from raft_threads.learn.checks.exit_codes import exit_code_of
 from raft_threads.learn.checks.invariants import Invariants
 from raft_threads.learn.checks.properties import InvariantViolation
 from raft_threads.learn.your_raft.read_printed_lines import BadLines, Reader, is_recorded, open_text
-from raft_threads.learn.your_raft.report_broken_rule import broken, sentence
+from raft_threads.learn.your_raft.report_broken_rule import broken, points, sentence
 from raft_threads.learn.your_raft.report_what_was_tried import Tried
 from raft_threads.learn.your_raft.trace_from_states import ORIGIN, trace_of
 from raft_threads.learn.your_raft.verdicts import Verdict, first_wrong_run, verdicts
@@ -45,7 +45,7 @@ def add_check_trace(commands: Any) -> None:
     )
     add("--servers", type=int, metavar="N", help="how many servers there are (default: all that the lines name)")
     add("--slack", type=float, default=0.05, metavar="S", help="how far clocks may differ, in seconds (default: 0.05)")
-    add("--roles", metavar="A,B,C", help="the names of roles that are printed as 0, 1, 2")
+    add("--roles", metavar="A,B,C", help="the names of roles that are printed as 0, 1, 2; none for an unused number")
     add("-o", "--output", type=Path, metavar="TRACE", help="write a trace, for diagrams and the lab")
     parser.epilog = (
         "Exit codes: 0 nothing is wrong in this run; 1 something is; 2 wrong arguments, or nothing to check."
@@ -100,7 +100,9 @@ def check_files(arguments: argparse.Namespace) -> int:
     if wrong and count > 1:
         are = "is" if len(wrong) == 1 else "are"
         print("\n".join([f"{len(wrong)} of {count} runs {are} wrong.", *wrong, "", f"{name_of(shown)}:"]))
-    lines = broken(shown) if wrong else tried.text(reader.skipped)
+    lines = list(broken(shown) if wrong else tried.text(reader.skipped))
+    if tried.needs_first_index:
+        lines += points("Not checked:", [tried.needs_first_index])
     which = "the run" if wrong or count == 1 else f"the first run, {name_of(shown)}"
     print("\n".join([*lines, *how_to_see(shown, arguments.output, which)]))
     return BROKEN if shown.findings else SOUND

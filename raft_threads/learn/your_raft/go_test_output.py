@@ -1,4 +1,4 @@
-"""Follows the output of `go test -v`, to find out whether two tests print at the same time.
+"""Follows the output of `go test`, to find out where a run begins, and whether two tests print at the same time.
 
 A test that calls t.Parallel() is paused ("=== PAUSE"), and later continues ("=== CONT") beside the other such tests.
 Their servers have the same names, so their states can't be told apart, and together they would seem to break rules.
@@ -7,7 +7,7 @@ Their servers have the same names, so their states can't be told apart, and toge
 from __future__ import annotations
 
 import re
-from typing import Optional
+from typing import Any, Optional
 
 ANNOUNCEMENT = re.compile(r"(?:=== (RUN|PAUSE|CONT)|--- (?:PASS|FAIL|SKIP):) +([^\s{]+)")
 ONE_AT_A_TIME = "run one test at a time: go test -v -parallel 1 (in subtests, remove t.Parallel() instead)"
@@ -55,3 +55,48 @@ class GoTests:
 def is_within(test: str, other: str) -> bool:
     """Return whether `test` is the `other` test, or one of its subtests."""
     return f"{test}/".startswith(f"{other}/")
+
+
+class Runs:
+    """Counts the runs in a file, and knows the name of the current one.
+
+    A test of MIT's labs starts its servers first, and then prints its title. So that title only names the run, if the
+    run has just begun: at Go's title or, without `go test -v`, with the first new server.
+    """
+
+    def __init__(self) -> None:
+        self.number = 0
+        self.name = ""
+        self._latest_term: Any = 0
+        self._has_lab_title = False
+        self._has_passed = False
+
+    def begin(self, name: str) -> None:
+        """Begin the next run."""
+        self.number += 1
+        self.name = name
+        self._latest_term = 0
+        self._has_lab_title = False
+        self._has_passed = False
+
+    def see_title(self, title: str) -> None:
+        """Note the title of a test, or the name in {"run": ...}."""
+        is_lab_title = title.startswith("Test (")
+        # Some servers run for election at once. But without a title before it, term 1 may have been a whole run.
+        first_terms = (0, 1) if self.name else (0,)
+        has_just_begun = not self._has_lab_title and self._latest_term in first_terms
+        if not (is_lab_title and has_just_begun):
+            self.begin(title)
+        self.name = title
+        self._has_lab_title = is_lab_title
+
+    def see_text(self, line: str) -> None:
+        """Note whether a line ends a test of the lab."""
+        if self._has_lab_title and line.lstrip().startswith("... Passed"):
+            self._has_passed = True
+
+    def see_term(self, term: Any) -> None:
+        """Note the term of the next state."""
+        if self._has_passed and term == 0:
+            self.begin(f"the test after {self.name}")
+        self._latest_term = term

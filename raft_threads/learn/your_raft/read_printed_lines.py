@@ -22,7 +22,7 @@ from functools import lru_cache
 from typing import Any, NamedTuple, Optional, Union
 
 from raft_threads.cli.hints import page
-from raft_threads.learn.your_raft.go_test_output import ONE_AT_A_TIME, GoTests
+from raft_threads.learn.your_raft.go_test_output import ONE_AT_A_TIME, GoTests, Runs
 from raft_threads.server.events.trace import HEADER_KEY
 from raft_threads.server.events.trace_values import LONGEST_TIME
 from raft_threads.server.system.streams import printable
@@ -163,26 +163,30 @@ class Reader:
             raise BadLines(f"{name}: this file has one server after the other; give each server a file of its own")
 
     def _read(self, name: str) -> Iterator[Line]:
-        run, run_name, shown = 0, "", "standard input" if name == "-" else name
-        others, go_tests = 0, GoTests()
+        shown = "standard input" if name == "-" else name
+        others, go_tests, runs = 0, GoTests(), Runs()
         for number, text in numbered_lines(name, shown):
             has_state, is_other = False, bool(text.strip())
+            runs.see_text(text)
             continued = go_tests.see(text)
-            if continued is not None and printable(continued) != run_name:
-                run, run_name, is_other = run + 1, printable(continued), False
+            if continued is not None and printable(continued) != runs.name:
+                runs.begin(printable(continued))
+                is_other = False
             for start, part in parts_of(text):
                 place = Place(shown, number, others, start + 1 if has_state else 0)
                 if isinstance(part, str):
-                    run, run_name, is_other = run + 1, printable(part), False
+                    runs.see_title(printable(part))
+                    is_other = False
                 elif isinstance(part, Damage):
-                    self.damaged.setdefault(run, place)
+                    self.damaged.setdefault(runs.number, place)
                     if part is Damage.WHOLE and self.unreadable is None:
                         self.unreadable = place
                 elif is_state(part):
                     if both := go_tests.see_state():
                         raise BadLines(f"{place}: {' and '.join(both)} print at the same time; {ONE_AT_A_TIME}")
                     has_state, is_other = True, False
-                    yield Line(run, run_name, seconds(part.get("time"), place), place, part)
+                    runs.see_term(part["term"])
+                    yield Line(runs.number, runs.name, seconds(part.get("time"), place), place, part)
                 elif self._incomplete is None and ("server" in part or "term" in part):
                     self._incomplete = place, "term" if "server" in part else "server"
             others, self.skipped = others + is_other, self.skipped + is_other

@@ -29,6 +29,7 @@ class Tried:
 
     def __init__(self) -> None:
         self.counts: Counter[str] = Counter()
+        self.needs_first_index = ""
         self._servers = 0
         self._fields: set[str] = set()
         self._notes: dict[str, str] = {}
@@ -50,6 +51,7 @@ class Tried:
             won=len(won),
         )
         self._servers = max(self._servers, len(verdict.servers))
+        self.needs_first_index = self.needs_first_index or verdict.needs_first_index
         self._fields |= verdict.states.fields
         for kind, text in notes(verdict).items():
             self._notes.setdefault(kind, text)

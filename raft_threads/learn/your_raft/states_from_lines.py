@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Iterator
-from itertools import chain, islice
+from itertools import chain, islice, takewhile
 from typing import Any, Optional
 
 from raft_threads.learn.checks.states import CANDIDATE, FOLLOWER, LEADER, UNKNOWN, Entry, ServerState
@@ -14,6 +14,10 @@ from raft_threads.server.system.streams import printable
 # How many lines to look at before the first one is judged: what the numbers mean shows soon.
 BEGINNING = 1000
 NO_SERVER = ("", "-1", "none", "null", "nil", "nobody")
+_NAME_THE_ROLES = (
+    "name your roles in the order of their numbers, from 0: --roles follower,candidate,leader, "
+    "or --roles none,follower,leader,candidate if 1 is a follower and 2 a leader"
+)
 
 
 class StatesOfLines:
@@ -25,6 +29,8 @@ class StatesOfLines:
         beginning = list(islice(rest, BEGINNING))
         self._lines = chain(beginning if is_first else without_the_run_before(beginning), rest)
         self._roles = roles
+        # A test of MIT's labs prints its title after the first states.
+        self.run_name = beginning[-1].run_name if beginning else ""
         # Servers by their names in small letters, and by what was printed.
         self._names: dict[str, str] = {}
         self._spellings: dict[Any, str] = {}
@@ -56,7 +62,7 @@ class StatesOfLines:
         server = self._name(fields["server"])
         self._check_file(server, place)
         log: Optional[Entry] = None
-        first = whole_number(fields, "first_index", place)
+        first = _first_index_in(line)
         if "log" in fields:
             log = self.logs.read(server, fields["log"] or [], self.first_index if first is None else first, place)
         return ServerState(
@@ -94,7 +100,9 @@ class StatesOfLines:
         return known
 
     def _vote(self, vote: Any) -> Optional[str]:
-        """Return the server that got the vote. Programs write -1, null or an empty text if there is none."""
+        """Return the server that got the vote. Programs write a negative number, null or an empty text for none."""
+        if str(vote).startswith("-") and str(vote)[1:].isdecimal():
+            return None
         if vote is None or str(vote).lower() in NO_SERVER or (vote in (0, "0") and not self._has_server_0):
             return None
         return self._name(vote)
@@ -103,10 +111,10 @@ class StatesOfLines:
         if isinstance(role, int) or str(role).isdecimal():
             role = int(role)
             if self._roles is None:
-                raise BadLines(f"{place}: role is the number {role}; name the roles: --roles follower,candidate,leader")
+                raise BadLines(f"{place}: role is the number {role}; {_NAME_THE_ROLES}")
             if not 0 <= role < len(self._roles):
-                names = ",".join(self._roles)
-                raise BadLines(f"{place}: role is {role}, but --roles {names} ends with {len(self._roles) - 1}")
+                given = f"--roles {','.join(self._roles)} ends with {len(self._roles) - 1}"
+                raise BadLines(f"{place}: role is {role}, but {given}; {_NAME_THE_ROLES}")
             role = self._roles[role]
         return role_named(str(role).lower())
 
@@ -135,7 +143,8 @@ class Logs:
         """Return the last entry of the log that `server` printed. It begins at `first_index`."""
         if not isinstance(values, list):
             raise BadLines(f"{place}: log is {json.dumps(values)[:40]}; print a list with the term of each entry")
-        if values and first_index > 1 and entry_in(values[0], place)[0] == 0:
+        is_compacted = first_index > self._origin.index + 1
+        if values and is_compacted and entry_in(values[0], place)[0] == 0:
             first_index, values = first_index + 1, values[1:]  # a placeholder without the snapshot's term
         first, before, log = self._latest.get(server, (self._origin.index + 1, [], self._origin))
         if first == first_index and before == values:
@@ -144,6 +153,9 @@ class Logs:
         is_continued = first <= first_index and known > 0 and values[:known] == before[-known:]
         if not is_continued and (before or first != first_index):
             known, log = 0, self._before(log, first_index, values, place)
+            if values and is_compacted:  # a placeholder has the term of the snapshot's last entry, but any command
+                term, _ = entry_in(values[0], place)
+                known, log = 1, follow(log, term, None)
         for value in values[known:]:
             log = follow(log, *entry_in(value, place))
         self._latest[server] = first_index, values, log
@@ -155,10 +167,10 @@ class Logs:
             return self._origin
         logs = [log, *(other for _, _, other in self._latest.values())]
         if values:
-            term, what = entry_in(values[0], place)
+            term, _ = entry_in(values[0], place)
             for other in logs:
                 same = other.at(first_index)
-                if same is not None and same.before is not None and same.equals(Entry(first_index, term, None, what)):
+                if same is not None and same.before is not None and same.equals(Entry(first_index, term)):
                     return same.before
         else:
             # A snapshot replaces entries that conflict. The most up-to-date log has all that are committed (§5.4.1).
@@ -192,7 +204,13 @@ def follow(log: Entry, term: int, what: Optional[str]) -> Entry:
 
 
 def entry_in(value: Any, place: Place) -> tuple[int, Optional[str]]:
-    """Return the term and the command of an entry: a number, [term, command], or an object that has the term."""
+    """Return the term and the command of an entry. A placeholder has the term 0 here, even if the program uses -1."""
+    term, command = _term_and_command(value, place)
+    return max(0, term), command
+
+
+def _term_and_command(value: Any, place: Place) -> tuple[int, Optional[str]]:
+    """Read an entry: a number, [term, command], or an object that has the term."""
     if type(value) is int:
         return value, None
     if isinstance(value, list) and value and type(value[0]) is int:
@@ -204,7 +222,10 @@ def entry_in(value: Any, place: Place) -> tuple[int, Optional[str]]:
             return value[terms[0]], command_text(rest)
     if isinstance(value, (float, str)) and str(value).replace(".0", "").isdigit():
         return int(float(value)), None
-    raise BadLines(f"{place}: in log, {json.dumps(value)[:40]} is no entry; print its term, or [term, command]")
+    advice = "print its term, or [term, command]"
+    if isinstance(value, dict):
+        advice += "; in Go, name the field Term, with a capital T and without omitempty"
+    raise BadLines(f"{place}: in log, {json.dumps(value)[:40]} is no entry; {advice}")
 
 
 def command_text(values: list[Any]) -> Optional[str]:
@@ -221,9 +242,23 @@ def role_named(text: str) -> Optional[str]:
     return LEADER if "leader" in text or text == "l" else None
 
 
+def _first_index_in(line: Line) -> Optional[int]:
+    """Return where a line's log begins, if its first_index or its entries say so."""
+    told = whole_number(line.fields, "first_index", line.place)
+    log = line.fields.get("log")
+    if told is not None or not isinstance(log, list):
+        return told
+    # An index of 0 may never have been set, as in many placeholders. Then the next entry tells.
+    for position, entry in enumerate(log[:2]):
+        index = entry.get("index", entry.get("Index")) if isinstance(entry, dict) else None
+        if type(index) is int and index > 0:
+            return index - position
+    return None
+
+
 def first_index_of(lines: list[Line]) -> tuple[int, bool]:
     """Return the index of the first entry: 1 as in the paper, or 0 as in many programs; and whether that is a guess."""
-    told = [whole_number(line.fields, "first_index", line.place) for line in lines]
+    told = [_first_index_in(line) for line in lines]
     # Some programs print first_index only after their first snapshot.
     untold = [line for line, first in zip(lines, told) if first is None]
     logs = [line for line in untold if isinstance(line.fields.get("log"), list) and line.fields["log"]]
@@ -232,9 +267,17 @@ def first_index_of(lines: list[Line]) -> tuple[int, bool]:
         return min(1, lowest), False
     if any(line.fields.get("commit_index") == -1 for line in lines):
         return 0, bool(logs)
-    if not logs or any(entry_in(line.fields["log"][0], line.place)[0] != 0 for line in logs):
+    # A snapshot may later give the placeholder a real term.
+    with_placeholder = list(takewhile(_begins_with_placeholder, logs))
+    if not with_placeholder:
         return 1, bool(logs)
-    return next(filter(lambda index: index is not None, map(first_index_by_commit, logs)), 0) or 0, True
+    indexes = map(first_index_by_commit, with_placeholder)
+    return next((index for index in indexes if index is not None), 0), True
+
+
+def _begins_with_placeholder(line: Line) -> bool:
+    term, _ = entry_in(line.fields["log"][0], line.place)
+    return term == 0
 
 
 def first_index_by_commit(line: Line) -> Optional[int]:

@@ -9,6 +9,8 @@ from typing import Optional
 from raft_threads.learn.checks.facts import Finding
 from raft_threads.learn.checks.judge import Judge
 from raft_threads.learn.checks.states import ServerState
+from raft_threads.learn.your_raft.half_steps import WholeSteps
+from raft_threads.learn.your_raft.hidden_snapshots import HiddenSnapshots
 from raft_threads.learn.your_raft.read_printed_lines import BadLines, Place, Reader
 from raft_threads.learn.your_raft.server_lifetimes import Lifetimes
 from raft_threads.learn.your_raft.states_from_lines import StatesOfLines
@@ -24,6 +26,8 @@ class Verdict:
         self.lifetimes = Lifetimes()
         # The first state that could not be read.
         self.damaged: Optional[Place] = None
+        # What to tell the user if findings were withdrawn because a snapshot would explain them.
+        self.needs_first_index = ""
         # All states, if they are needed to draw the run.
         self.kept: list[ServerState] = []
         # The first finding of each kind.
@@ -48,6 +52,17 @@ class Verdict:
             if kind not in self._findings or finding.number < self._findings[kind].number:
                 self._findings[kind] = finding
 
+    def allow_for(self, snapshots: HiddenSnapshots) -> None:
+        """Withdraw the findings that a snapshot would explain."""
+        for kind, finding in list(self._findings.items()):
+            state = snapshots.explanation_of(finding)
+            if state is not None:
+                del self._findings[kind]
+                self.needs_first_index = (
+                    f"{state.place}: the log of {state.server} loses entries, either to a snapshot or by mistake; "
+                    'to have logs checked from there on, print "first_index", the index of the first entry in "log"'
+                )
+
 
 def causes_first(finding: Finding) -> tuple[int, bool, bool]:
     """A property is lost because a rule is broken, and a leader commits because of what its match_index says."""
@@ -62,27 +77,39 @@ def verdicts(
     keep: bool = False,
 ) -> Iterator[Verdict]:
     """Yield a verdict for each run. `size` is how many servers the cluster has. Raises BadLines and OSError."""
+    is_any_wrong = False
+    needs_first_index = ""
     for number, (_, lines) in enumerate(groupby(reader.lines(), key=lambda line: line.run)):
         first = next(lines)
         states = StatesOfLines(chain([first], lines), roles, is_first=number == 0)
         judge = Judge(exact=False, in_order=reader.in_order, slack=slack)
-        verdict = verdict_of(first.run_name, states, judge, size, keep)
+        verdict = verdict_of(states.run_name, states, judge, size, keep)
         verdict.damaged = reader.damaged.get(first.run)
+        is_any_wrong = is_any_wrong or bool(verdict.findings)
+        needs_first_index = needs_first_index or verdict.needs_first_index
         yield verdict
+    if needs_first_index and not is_any_wrong:
+        raise BadLines(needs_first_index)
 
 
-def verdict_of(name: str, states: StatesOfLines, judge: Judge, size: Optional[int], keep: bool) -> Verdict:
-    """Judge one run. Raises BadLines."""
+def verdict_of(
+    name: str, states: StatesOfLines, judge: Judge, size: Optional[int], keep: bool, is_printed: bool = True
+) -> Verdict:
+    """Judge one run. A state that `is_printed` may be half a step, unlike one that a message shows. Raises BadLines."""
     verdict = Verdict(name, judge, states)
     known: frozenset[str] = frozenset()
-    for state in states:
+    snapshots = HiddenSnapshots()
+    for state in WholeSteps(states) if is_printed else states:
         if len(states.servers) != len(known):
             known = states.servers
             judge.facts.sets = (known | _others(size, len(known)),)
         if keep:
             verdict.kept.append(state)
         verdict.see(state)
+        snapshots.see(verdict.count, state)
     verdict.add(judge.end())
+    if "first_index" not in states.fields:
+        verdict.allow_for(snapshots)
     return verdict
 
 

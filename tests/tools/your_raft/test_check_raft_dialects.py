@@ -111,7 +111,7 @@ def test_a_server_may_be_killed_right_after_its_log_was_repaired(record: Record)
 @pytest.mark.parametrize("commit_index", [0, 1])
 def test_a_server_that_was_not_killed_must_keep_even_its_latest_entry(record: Record, commit_index: int) -> None:
     for log, commit in (([1], 1), ([1, 1], 1), ([1], commit_index)):
-        prints(record, "n1", 1, "follower", None, log=log, commit_index=commit)
+        prints(record, "n1", 1, "follower", None, log=log, commit_index=commit, first_index=1)
     assert first_rules(record) == ["F2.AppendEntries.3"]
 
 
@@ -126,6 +126,8 @@ def test_of_two_leaders_the_one_that_did_not_step_down_is_the_cause(record: Reco
         prints(record, "n3", term, "follower", leader)
         prints(record, leader, term, "leader", leader)
     prints(record, "n1", 2, "leader", None)
+    assert first_rules(record) == [], "so far, that may be half a step"
+    prints(record, "n1", 2, "leader", None, log=[2])
     assert first_rules(record) == ["F2.AllServers.2"]
 
 

@@ -360,7 +360,7 @@ def test_roles_may_be_numbers(tmp_path: Path, capsys: pytest.CaptureFixture[str]
     file.write_text(printed({"role": 1}, {"role": 2}, {"role": 3}), encoding="utf-8")
     assert check(capsys, file, "--roles", "follower,candidate,leader,dead")[0] == 0
     code, said = check(capsys, file, "--roles", "follower,candidate,leader")
-    assert code == 2 and said.endswith(":3: role is 3, but --roles follower,candidate,leader ends with 2\n")
+    assert code == 2 and ":3: role is 3, but --roles follower,candidate,leader ends with 2; " in said
 
 
 def test_a_commit_index_that_falls_is_mentioned_and_is_wrong_for_a_leader(

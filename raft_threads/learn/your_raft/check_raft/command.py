@@ -123,6 +123,8 @@ def check(cluster: Cluster, arguments: argparse.Namespace) -> int:
     trace = result.save(arguments.output, ended)
     if result.answers.undecided and not result.mistake:
         problem = problem or "it takes too long to check the clients' answers; run it again"
+    if not result.mistake:
+        problem = problem or result.needs_first_index
     exceptions = list(points("The first exception of each server:", cluster.record.exceptions.lines()))
     advice = [f"\n{FROM_N0}"] * may_expect_n0(cluster.names, "\n".join([problem, *exceptions]), at_the_start)
     if result.mistake or not problem:

@@ -57,6 +57,11 @@ class Result:
             self.mistake = wrong_answers(window, cluster)
             self.wrong_since = max(operation.returned_at or 0.0 for operation in window.operations)
 
+    @property
+    def needs_first_index(self) -> str:
+        """What to tell the user if printed logs can't be checked without that field."""
+        return self._verdicts[0].needs_first_index
+
     def save(self, folder: Path, ended: float) -> Path:
         """Write the history and the trace, and return the path of the trace."""
         (folder / "history.jsonl").write_text("".join(f"{line}\n" for line in self._history.to_lines()), "utf-8")

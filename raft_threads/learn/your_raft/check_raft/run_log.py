@@ -125,4 +125,4 @@ class Record:
     def _verdict(self, lines: list[Line]) -> Verdict:
         judge = Judge(exact=False, slack=SLACK)
         judge.facts.restarts = self._restarts
-        return verdict_of("", StatesOfLines(lines), judge, len(self.names), keep=True)
+        return verdict_of("", StatesOfLines(lines), judge, len(self.names), keep=True, is_printed=lines is self.printed)

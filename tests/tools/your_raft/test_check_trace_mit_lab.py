@@ -1,0 +1,177 @@
+"""What sound solutions of MIT's Raft lab print raises no alarm. Each kind has a wrong twin, which still does."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+from small_raft import World
+
+
+@pytest.fixture
+def check(say, tmp_path):
+    """Run check-trace on a file with these lines."""
+
+    def run(*lines, options=()):
+        (tmp_path / "all").write_text("\n".join(lines), encoding="utf-8")
+        return say("check-trace", tmp_path / "all", *options)
+
+    return run
+
+
+def line(server, term, role, vote, log=(), commit=0, **more):
+    state = {"server": server, "term": term, "role": role, "voted_for": vote}
+    return json.dumps({**state, "log": log, "commit_index": commit, **more})
+
+
+def elects(leader, voter, term):
+    steps = [(leader, "candidate"), (voter, "follower"), (leader, "leader")]
+    return [line(server, term, role, leader) for server, role in steps]
+
+
+def commits(log, index, **more):
+    """Return the lines in which S1, the leader of term 2, sends `log` to S2, and commits it up to `index`."""
+    steps = [(1, "leader", 0), (2, "follower", 0), (1, "leader", index)]
+    return [line(server, 2, role, 1, log, commit, **more) for server, role, commit in steps]
+
+
+# Placeholders and snapshots (§7)
+
+
+def test_a_placeholder_may_have_the_term_minus_one(check):
+    assert check(line(1, 2, "leader", 1, [-1]), *commits([-1, 2, 2], 2)).code == 0
+    assert "has entries up to 2, but" in check(*commits([-1, 2, 2], 4)).out
+
+
+@pytest.mark.parametrize("log, code", [([[2, 0], [2, "c"]], 0), ([[1, 0]], 1), ([[2, 0], [2, "other"]], 1)])
+def test_only_the_command_of_a_snapshots_placeholder_is_ignored(check, log, code):
+    before = commits([[2, "a"], [2, "b"], [2, "c"]], 2, first_index=1)
+    assert check(*before, line(3, 2, "follower", 1, log, 2, first_index=2)).code == code
+
+
+@pytest.mark.parametrize("kept, code", [([2, 3], 0), ([0, 3], 0), ([1, 2], 1)])
+def test_entries_may_carry_their_own_index(check, kept, code):
+    log = [{"Index": index, "Term": term} for index, term in enumerate([0, 2, 2, 2])]
+    assert check(*commits(log, 2), line(1, 2, "leader", 1, [log[index] for index in kept], 2)).code == code
+
+
+@pytest.mark.parametrize(
+    "log, rest",
+    [
+        ([1, 2], []),
+        ([1, 2, 2], [2]),
+        ([0, 1, 2, 2], [2, 2]),
+        ([0, 1, 2, 2], [0, 2]),
+        ([[1, "a"], [2, "b"]], [[2, "c"]]),
+    ],
+)
+def test_a_log_that_a_snapshot_would_explain_needs_first_index(check, log, rest):
+    said = check(*commits(log, 2), line(1, 2, "leader", 1, rest, 2))
+    assert (said.code, said.out) == (2, "")
+    assert "all:4: the log of S1 loses entries" in said.err and 'print "first_index"' in said.err
+
+
+@pytest.mark.parametrize("rest", [[], [1, 2]], ids=["more than is committed", "its end"])
+def test_no_snapshot_explains_a_log_that_loses(check, rest):
+    assert check(*commits([1, 2, 2], 2), line(1, 2, "leader", 1, rest, 2)).code == 1
+
+
+def test_a_follower_that_gets_the_whole_log_again_has_taken_no_snapshot(check):
+    whole, short = (line(2, 2, "follower", 1, log, 2) for log in ([2, 2, 2], [2]))
+    assert check(*commits([2, 2, 2], 2), whole, short).code == 2
+    assert check(*commits([2, 2, 2], 2), whole, short, whole).code == 1
+
+
+@pytest.mark.parametrize("title", ["", '{"run":"next"}'])
+def test_a_missing_first_index_does_not_hide_a_second_vote(check, title):
+    votes = [line(3, 3, "follower", vote) for vote in (1, 2)]
+    said = check(*commits([2], 1), line(1, 2, "leader", 1, [], 1), title, *votes)
+    assert said.code == 1 and "Wrong: S3 votes for S1" in said.out and "the log of S1 loses entries" in said.out
+
+
+def test_an_entry_whose_term_is_hidden_from_json_gets_advice(check):
+    assert "with a capital T" in check(line(1, 1, "leader", 1, [{}])).err
+
+
+# Deletions
+
+
+@pytest.mark.parametrize("leaders_log, code", [([1, 3], 0), ([1, 2], 1), ([1], 1)])
+def test_a_follower_may_delete_a_conflict_while_it_rejects_a_request(check, leaders_log, code):
+    elected = [line(2, 4, "follower", 1), line(1, 4, "leader", 1, leaders_log)]
+    assert check(*elected, *(line(3, 4, "follower", -1, log) for log in ([1, 2, 2], [1]))).code == code
+
+
+# Votes, and steps that are printed in two lines
+
+
+def test_any_negative_number_is_no_vote(check):
+    assert check(line(2, 1, "follower", -7), *elects(1, 2, 1)).code == 0
+
+
+@pytest.mark.parametrize(
+    "then, code",
+    [
+        ([], 0),
+        ([line(1, 2, "follower", -1)], 0),
+        ([line(1, 2, "leader", -1), line(1, 2, "follower", -1)], 0),
+        ([line(1, 2, "leader", 1, [2])], 1),
+        ([line(1, 2, "leader", -1), line(1, 2, "leader", -1)], 1),
+    ],
+)
+def test_a_leader_may_save_a_new_term_before_it_steps_down(check, then, code):
+    assert check(*elects(1, 2, 1), *elects(3, 2, 2), line(1, 2, "leader", 1), *then).code == code
+
+
+@pytest.mark.parametrize("candidates, code", [([3], 0), ([1, 3], 1)])
+def test_a_vote_for_the_same_server_as_before_counts_only_if_that_one_runs_again(check, candidates, code):
+    run = [line(server, 2, "candidate", server) for server in candidates]
+    assert check(*elects(1, 2, 1), *run, line(2, 2, "follower", 1), line(2, 2, "follower", 3)).code == code
+
+
+def test_a_candidate_that_begins_a_term_must_keep_its_own_vote(check):
+    runs_twice = [line(1, term, "candidate", 1) for term in (1, 2)]
+    assert check(*runs_twice, line(2, 2, "candidate", 2), line(1, 2, "follower", 2)).code == 1
+
+
+def with_half_steps(lines, saves):
+    """Yield the lines of a program that prints a new term first with each of these groups of fields."""
+    latest = {}
+    states = list(map(json.loads, lines))
+    for position, state in enumerate(states):
+        after = next((each for each in states[position + 1 :] if each["me"] == state["me"]), state)
+        if after["currentTerm"] < state["currentTerm"]:
+            continue  # it was killed before it saved anything
+        before = latest.get(state["me"], state)
+        if state["currentTerm"] > before["currentTerm"]:
+            for fields in saves:
+                yield json.dumps({**before, **{name: state[name] for name in ("time", "currentTerm", *fields)}})
+        latest[state["me"]] = state
+        yield json.dumps(state)
+
+
+@pytest.mark.parametrize("saves", [[[]], [["state"]], [["votedFor"]], [[], ["state"]], [[], ["votedFor"]]], ids=str)
+def test_term_role_and_vote_may_be_saved_one_after_the_other(check, saves):
+    for seed in range(4):
+        said = check(*with_half_steps(World(seed, size=3 + 2 * (seed % 2), seconds=0.7).lines, saves))
+        assert said.code == 0, f"seed {seed}: {said.out}"
+
+
+# Titles and roles
+
+
+@pytest.mark.parametrize("gos_title", ["=== RUN   TestElection3A", ""], ids=["go test -v", "go test"])
+def test_servers_may_print_before_the_labs_title(check, gos_title):
+    starts = [line(server, 0, "follower", -1) for server in range(5)]
+    votes = [line(server, 1, "follower", 1) for server in (0, 3, 4)]
+    test = [gos_title, *starts, "Test (3A): election ...", *votes, *elects(1, 2, 1), "  ... Passed --   3.1  5"]
+    said = check(*test, *test)
+    assert said.out.startswith("Nothing is wrong in these 2 runs: 22 states") and "The lines name" not in said.out
+    assert "the first run, Test (3A): election," in said.out
+
+
+@pytest.mark.parametrize("options", [[], ["--roles", "follower,candidate,leader"]])
+def test_the_message_shows_how_to_name_roles_that_count_from_one(check, options):
+    lines = [line(1, 1, 3, 1), line(2, 1, 1, 1), line(1, 1, 2, 1)]
+    assert "--roles none,follower,leader,candidate" in check(*lines, options=options).err
+    assert "It had 1 leader" in check(*lines, options=["--roles", "none,follower,leader,candidate"]).out
