@@ -187,11 +187,20 @@ def on_the_wire(**shifts: int) -> dict[str, str]:
     return {SENDS: shift.format("fields", "+", shifts) + SENDS, RECEIVES: shift.format("body", "-", shifts) + RECEIVES}
 
 
+# As with Go's `omitempty`: servers leave out 0, false and empty lists, and take what is missing for those.
+OMITS_EMPTY = {
+    SENDS: '        fields = {name: each for name, each in fields.items() if each or to[0] == "c"}\n' + SENDS,
+    "last_log_index, last_log_term):": "last_log_index=0, last_log_term=0):",
+    "vote_granted):": "vote_granted=False):",
+    "index, prev_log_term, entries, leader_commit):": "index=0, prev_log_term=0, entries=(), leader_commit=0):",
+    "success, matches):": "success=False, matches=0):",
+}
 ELECTED = "                self.match_index = dict.fromkeys(self.others, 0)\n"
 NO_OP = 'self.log.append({"term": self.current_term, "client": "c0", "request": dict(type="read", key=0, msg_id=0)})'
 NEXT_INDEX = "self.next_index = dict"
 # Sound programs whose messages look different.
 DIALECTS = {
+    "empty fields are left out": OMITS_EMPTY,
     "all indexes from 0": on_the_wire(prev_log_index=-1, last_log_index=-1, leader_commit=-1),
     "all indexes from 2": on_the_wire(prev_log_index=1, last_log_index=1, leader_commit=1),
     "lengths in RequestVote": on_the_wire(last_log_index=1),

@@ -28,8 +28,8 @@ class NumberingLearner:
     def __init__(self) -> None:
         # By candidate and term: its RequestVote, until we have compared that with its entries.
         self._vote_requests: dict[tuple[str, int], RequestVote] = {}
-        # The leader_commit of the run's first AppendEntries, which is how the program says "nothing is committed".
-        self._first_commit: Optional[int] = None
+        # The lowest leader_commit of the run, which is how the program says "nothing is committed".
+        self._lowest_commit: Optional[int] = None
         # The entry before the first one that a leader has created in this run.
         self._start_of_run: Optional[_Position] = None
         # What each comparison has given for last_index_offset. None: the two messages meant different entries.
@@ -42,8 +42,8 @@ class NumberingLearner:
             self._vote_requests.setdefault(election, message.request_vote)
         elif message.asks(AppendEntries):
             request = message.append_entries
-            if self._first_commit is None:
-                self._first_commit = request.leader_commit
+            if self._lowest_commit is None or request.leader_commit < self._lowest_commit:
+                self._lowest_commit = request.leader_commit
             if election in self._vote_requests and _has_first_entry_of_its_term(request):
                 self._compare(self._vote_requests.pop(election), request)
 
@@ -60,12 +60,12 @@ class NumberingLearner:
 
     def numbering(self) -> Optional[Numbering]:
         """Return what is known so far. None: no entries were sent yet, or the logs were not empty at the start."""
-        if self._start_of_run is None or self._first_commit is None:
+        if self._start_of_run is None or self._lowest_commit is None:
             return None
         if self._start_of_run.term > 0:
             return None
         empty = self._start_of_run.log_index
-        commit_offset = max(0, self._first_commit - empty)
+        commit_offset = max(0, self._lowest_commit - empty)
         return Numbering(empty, commit_offset, self._last_index_offset())
 
     def _last_index_offset(self) -> Optional[int]:

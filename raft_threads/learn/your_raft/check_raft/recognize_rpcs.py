@@ -21,6 +21,11 @@ APPEND_ENTRIES = "(raft)?(append(entry|entries)?|logrequest)(req|request|args|rp
 COMMIT = "(leader)?(last)?commit(ted)?(index|idx|length)?"
 # The types of messages with which servers pass on clients' requests and their answers.
 FOR_CLIENTS = "(read|write|cas)(ok)?|error|.*(forward|redirect|proxy|client).*"
+_LAST_INDEX = "last(log)?(index|idx)"
+_PREV_INDEX = "prev.*(index|idx)"
+_SAYS_YES = ".*grant.*|success|ok"
+# The fields of a request that can't be its index under another name.
+_IS_NO_INDEX = f"type|(msg|candidate|leader|sender|node)(id)?|from|to|src|dest|.*term|.*entries|{COMMIT}"
 # Our clients' keys have at least four digits, unlike most terms, indexes and ids.
 _LIKE_A_KEY = r"\b\d{4,8}\b"
 # Leaders send the same entries many times.
@@ -54,6 +59,38 @@ def letters(name: str) -> str:
     return re.sub("[^a-z]", "", name.lower())
 
 
+class _OmittedFields:
+    """Puts back the 0 and the false that Go's `omitempty` leaves out of a message."""
+
+    def __init__(self) -> None:
+        # The indexes that have been sent as 0, or perhaps under another name. If one is missing, that doesn't mean 0.
+        self._never_omitted: set[str] = set()
+        # By the type of a reply and of its request: the flags with which such replies have answered.
+        self._flags: dict[tuple[str, type], set[str]] = {}
+
+    def index_in(self, fields: Fields, pattern: str) -> Optional[int]:
+        """Return the index in a request. A missing one is 0, unless a field that we don't know may stand for it."""
+        index: Optional[int] = fields.get(pattern, int)
+        if index == 0:
+            self._never_omitted.add(pattern)
+        if index is not None:
+            return index
+        names = [name for name, value in fields.all.items() if not isinstance(value, dict)]
+        if not all(re.fullmatch(_IS_NO_INDEX, name) for name in names):
+            self._never_omitted.add(pattern)
+        return None if pattern in self._never_omitted else 0
+
+    def complete_reply(self, name: str, kind_of_request: type, fields: Fields) -> None:
+        """Add the flags that earlier replies of this type had, as false, unless an unknown flag may mean yes."""
+        true_flags = [flag for flag, value in fields.all.items() if value is True]
+        if not all(re.fullmatch(_SAYS_YES, flag) for flag in true_flags):
+            return
+        flags = self._flags.setdefault((name, kind_of_request), set())
+        flags.update(true_flags)
+        for flag in sorted(flags):
+            fields.all.setdefault(flag, False)
+
+
 class Messages:
     """Reads the messages of one run, and finds the request for each reply."""
 
@@ -66,6 +103,7 @@ class Messages:
         self._ids_repeat = False
         # By sender, receiver and msg_id. For replies that name no msg_id, the latest request of each kind.
         self._requests: dict[tuple[str, str, Any], Any] = {}
+        self._omitted = _OmittedFields()
 
     def describe(self, sender: str, receiver: str, body: dict[str, Any], is_passed_on: bool = False) -> Message:
         """Return all that we can tell about a message between servers. If it `is_passed_on`, its src is another."""
@@ -99,7 +137,7 @@ class Messages:
 
     def _read(self, sender: str, receiver: str, body: dict[str, Any], fields: Fields) -> Optional[Rpc]:
         name = letters(str(body.get("type")))
-        term, yes = fields.get("(current|candidate|leader)?term", int), fields.get(".*grant.*|success|ok", bool)
+        term = fields.get("(current|candidate|leader)?term", int)
         if term is None or re.search("group|shard|partition", " ".join(fields.all)):  # several Rafts
             return None
         request = None if body.get("in_reply_to") else self._request(sender, name, term, fields)
@@ -117,20 +155,28 @@ class Messages:
             request = self._requests.get((receiver, sender, AppendEntries))
         elif "vote" in name and not self.has_pre_votes:  # the reply to a pre-vote may look like a vote
             request = self._requests.get((receiver, sender, RequestVote))
-        if request is None or yes is None:
+        if request is None:
+            return None
+        self._omitted.complete_reply(name, type(request), fields)
+        yes = fields.get(_SAYS_YES, bool)
+        if yes is None:
             return None
         if isinstance(request, RequestVote):
             return Rpc(request, RequestVoteReply(term, fields.get(".*grant.*", bool, yes)))
         return Rpc(request, AppendEntriesReply(term, fields.get("success", bool, yes)))
 
     def _request(self, sender: str, name: str, term: int, fields: Fields) -> Union[RequestVote, AppendEntries, None]:
-        last, previous = fields.get("last(log)?(index|idx)", int), fields.get("prev.*(index|idx)", int)
+        last, previous = fields.get(_LAST_INDEX, int), None
+        if re.fullmatch(REQUEST_VOTE, name):
+            last = self._omitted.index_in(fields, _LAST_INDEX)
+        elif re.fullmatch(APPEND_ENTRIES, name):
+            previous = self._omitted.index_in(fields, _PREV_INDEX)
         # A pre-vote (Diss. §9.6) has its own type, or is a RequestVote with a flag.
         has_flag = any(each is True or (type(each) is str and "pre" in each.lower()) for each in fields.all.values())
         if re.fullmatch(REQUEST_VOTE, name) and last is not None and not has_flag and not fields.all.get("prevote"):
             if fields.get("candidate(id)?", str) in (sender, None):
                 return RequestVote(term, sender, last, fields.get("last(log)?term", int, 0))
-        elif re.fullmatch(APPEND_ENTRIES, name) and previous is not None:
+        elif previous is not None:
             if fields.get("leader(id)?", str) in (sender, None):  # not passed on for another server
                 of_term, commit = fields.get("prev.*term", int, 0), fields.get(COMMIT, int, 0)
                 return AppendEntries(term, sender, previous, of_term, entries_in(fields, previous), commit)
