@@ -39,6 +39,7 @@ PROGRAMS = {
 from types import SimpleNamespace
 class Raft:
     id, current_term, role, voted_for, commit_index, log = 1, 3, "follower", None, 0, [SimpleNamespace(term=1)]
+    first_index = 5
 SHOW
 raft = Raft()
 raft.show()
@@ -50,7 +51,7 @@ raft.show()
         "all.js",
         ["node all.js"],
         """class Raft {
-  id = 1; currentTerm = 3; role = "follower"; votedFor = null; commitIndex = 0; log = [{ term: 1 }];
+  id = 1; currentTerm = 3; role = "follower"; votedFor = null; commitIndex = 0; firstIndex = 5; log = [{ term: 1 }];
 SHOW
 }
 const raft = new Raft();
@@ -66,7 +67,7 @@ raft.show();
 public class All {
     enum Role { FOLLOWER, LEADER }
     record Entry(int term) {}
-    int id = 1, currentTerm = 3, votedFor = -1, commitIndex = 0;
+    int id = 1, currentTerm = 3, votedFor = -1, commitIndex = 0, firstIndex = 5;
     Role role = Role.FOLLOWER;
     List<Entry> log = List.of(new Entry(1));
 SHOW
@@ -84,13 +85,17 @@ SHOW
         ["rustc -A warnings all.rs", "./all"],
         """#[derive(Debug)] enum Role { Follower, Leader }
 struct Entry { term: u64 }
-struct Raft { id: u64, current_term: u64, role: Role, voted_for: Option<u64>, commit_index: u64, log: Vec<Entry> }
+struct Raft {
+    id: u64, current_term: u64, role: Role, voted_for: Option<u64>, commit_index: u64, log: Vec<Entry>, first_index: u64
+}
 impl Raft {
 SHOW
 }
 fn main() {
     let log = vec![Entry { term: 1 }];
-    let mut raft = Raft { id: 1, current_term: 3, role: Role::Follower, voted_for: None, commit_index: 0, log };
+    let mut raft = Raft {
+        id: 1, current_term: 3, role: Role::Follower, voted_for: None, commit_index: 0, log, first_index: 5
+    };
     raft.show();
     raft.role = Role::Leader; raft.voted_for = Some(1);
     raft.show();
@@ -106,7 +111,7 @@ fn main() {
 #include <vector>
 struct Entry { int term; };
 struct Raft {
-    int id = 1, currentTerm = 3, votedFor = -1, commitIndex = 0;
+    int id = 1, currentTerm = 3, votedFor = -1, commitIndex = 0, firstIndex = 5;
     std::string role = "follower";
     std::vector<Entry> log = {{1}};
 SHOW
@@ -121,14 +126,16 @@ int main() {
     ),
     "go": (
         "all.go",
-        ["go run all.go"],
+        ["go mod init lab", "go mod edit -go=1.15", "go run ."],
         """package main
 import ("encoding/json"; "fmt"; "os"; "time")
-type Entry struct { Term int; Command any }
-type Raft struct { me, currentTerm int; role string; votedFor, commitIndex int; log []Entry; matchIndex []int }
+type Entry struct { Term int; Command interface{} }
+type Raft struct {
+	me, currentTerm int; role string; votedFor, commitIndex int; log []Entry; matchIndex []int; firstIndex int
+}
 SHOW
 func main() {
-	raft := &Raft{1, 3, "follower", -1, 0, []Entry{{1, "x"}}, []int{0, 0, 0}}
+	raft := &Raft{1, 3, "follower", -1, 0, []Entry{{1, "x"}}, []int{0, 0, 0}, 5}
 	raft.show()
 	raft.role, raft.votedFor = "leader", 1
 	raft.show()
@@ -160,5 +167,5 @@ def test_the_function_for_each_language_prints_what_is_read(language: str, tmp_p
     (tmp_path / "all.jsonl").write_text(done.stderr, encoding="utf-8")
     (verdict,) = verdicts(Reader([str(tmp_path / "all.jsonl")]), keep=True)
     first, last = verdict.kept
-    assert str(first) == "S1: follower in term 3, voted for no server, log up to entry 1 of term 1, commit_index 0"
-    assert str(last) == "S1: leader in term 3, voted for S1, log up to entry 1 of term 1, commit_index 0"
+    assert str(first) == "S1: follower in term 3, voted for no server, log up to entry 5 of term 1, commit_index 0"
+    assert str(last) == "S1: leader in term 3, voted for S1, log up to entry 5 of term 1, commit_index 0"
