@@ -15,6 +15,8 @@ from raft_threads.learn.checks.states import CANDIDATE, FOLLOWER, ServerState
 
 # How far to look for the rest of a step. There is a limit, because a server may never print again.
 _STATES_AHEAD = 1000
+# Lines that are more seconds apart than this are unlikely to be one step.
+_LONGEST_STEP = 0.05
 
 
 class WholeSteps:
@@ -90,12 +92,16 @@ class WholeSteps:
                 return False
             if later.voted_for != now.voted_for:
                 starts_election = later.voted_for == now.server
-                return starts_election or not self._has_voted_again(now)
+                return starts_election or not self._has_voted_again(now, later)
         return False
 
-    def _has_voted_again(self, now: ServerState) -> bool:
-        """Return whether a server has really voted for the same candidate as in the term before."""
+    def _has_voted_again(self, now: ServerState, later: ServerState) -> bool:
+        """Return whether a server has really voted for the same candidate as in the term before, until `later`."""
         if now.voted_for == now.server and now.term not in self._terms:
             return True  # it has begun this term itself
         is_for_candidate = now.voted_for == now.server or (now.voted_for, now.term) in self._candidates
-        return self._saves_vote_with_term and is_for_candidate and now.term not in self._terms_with_leader
+        if not is_for_candidate or not self._saves_vote_with_term:
+            return False
+        # That shows how the program handles a candidate's term. It may still take two saves for a leader's.
+        has_lasted = (later.when or 0.0) - (now.when or 0.0) > _LONGEST_STEP
+        return has_lasted or now.term not in self._terms_with_leader

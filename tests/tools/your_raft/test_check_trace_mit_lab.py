@@ -134,6 +134,12 @@ def test_a_candidate_that_begins_a_term_must_keep_its_own_vote(check):
     assert check(*runs_twice, line(2, 2, "candidate", 2), line(1, 2, "follower", 2)).code == 1
 
 
+@pytest.mark.parametrize("seconds, code", [(0.001, 0), (0.5, 1)])
+def test_a_vote_that_lasts_is_no_half_step_even_if_the_term_has_a_leader(check, seconds, code):
+    forgets = [line(1, 2, "candidate", 1, time=1), line(1, 2, "follower", -1, time=1 + seconds)]
+    assert check(line(1, 1, "candidate", 1), *elects(3, 2, 2), *forgets).code == code
+
+
 def with_half_steps(lines, saves):
     """Yield the lines of a program that prints a new term first with each of these groups of fields."""
     latest = {}
