@@ -45,6 +45,15 @@ def test_a_mistake_is_shown_with_its_rule(server, say):
     assert code == 1 and "T5, wait in a loop" in out and "simulate --server" in out
 
 
+@pytest.mark.soak
+@pytest.mark.timeout(600)
+def test_an_election_timer_that_every_notification_ends_is_blamed_for_its_elections(server, say):
+    solve(server, say, "wait_for(lambda: self.timer_restarted, timeout)", "wait(timeout)")
+    code, out, _ = say("run_demo.py", "exercise", "check", server.parent)
+    assert code == 1 and "starts an election every" in " ".join(out.split()), out
+    assert "begin_election(" in out and "T6" not in out
+
+
 @pytest.mark.parametrize("leave", ["exit()", "os._exit(0)"])
 @pytest.mark.parametrize("method", ["__init__", *command.DOCSTRINGS])
 def test_a_method_that_ends_the_program_does_not_pass(server, say, monkeypatch, method, leave):

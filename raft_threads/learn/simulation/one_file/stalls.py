@@ -208,7 +208,8 @@ def elections_follow_each_other_too_fast(stall: Stall) -> Optional[Mistake]:
         times = stall.recent_elections(process)
         if len(times) > 10 and (pause_ms := (times[-1] - times[0]) // len(times) // MILLISECOND) < 20:
             why = f"{process.name} starts an election every {pause_ms} ms, so the votes always come too late."
-            return Mistake(why, last_election(process), ["F2.Candidates.1.3"])
+            advice = "Does its timer wait for the whole timeout? A plain `wait(timeout)` ends at any notification."
+            return Mistake(f"{why} {advice}", last_election(process), ["F2.Candidates.1.3"])
     return None
 
 
@@ -256,7 +257,8 @@ def _leads(process: Process) -> bool:
     return process.state is not None and process.state.role is Role.LEADER
 
 
-# A lock that no thread can get stops everything else, so those questions come first.
+# A lock that no thread can get stops everything else, so those questions come first. A lost notification comes after
+# the elections that we have counted, because it is only a suspicion: the sleeping thread may have nothing to do.
 DIAGNOSES: Sequence[Callable[[Stall], Optional[Mistake]]] = (
     a_lock_was_not_released,
     a_lock_is_held_during_a_call,
@@ -265,9 +267,9 @@ DIAGNOSES: Sequence[Callable[[Stall], Optional[Mistake]]] = (
     one_thread_serves_several_peers,
     a_network_error_has_ended_a_thread,
     a_lasting_thread_has_ended,
-    a_change_has_notified_no_thread,
     elections_follow_each_other_too_fast,
     the_servers_time_out_together,
+    a_change_has_notified_no_thread,
     no_server_starts_an_election,
     a_server_has_stopped_calling_a_peer,
 )
