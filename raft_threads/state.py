@@ -60,7 +60,8 @@ class State(Participant):
 
     def __repr__(self) -> str:
         """Begin with id, role and term: debuggers and failed tests cut the rest."""
-        first = {"id": repr(self.id), "role": self.role.value, "current_term": str(self.current_term)}
+        role = self.role.value if isinstance(self.role, Role) else repr(self.role)  # a learner's rule may be wrong
+        first = {"id": repr(self.id), "role": role, "current_term": repr(self.current_term)}
         others = {name: repr(value) for name, value in vars(self).items() if name not in first}
         return f"State({', '.join(f'{name}={text}' for name, text in {**first, **others}.items())})"
 
@@ -68,6 +69,11 @@ class State(Participant):
     def configuration(self) -> Configuration:
         """The latest configuration in the log. Servers use it whether it is committed or not (§6)."""
         return self.log.configuration
+
+    @property
+    def servers(self) -> tuple[str, ...]:  # type: ignore[misc]
+        """All servers of the configuration. At first, they are the `servers` that the constructor got."""
+        return self.configuration.servers
 
     @property
     def peers(self) -> list[str]:

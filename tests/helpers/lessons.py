@@ -27,8 +27,7 @@ def lessons(item: pytest.Item, error: pytest.ExceptionInfo[BaseException]) -> It
     """Yield sections for the report of a failed test, each a title and a text."""
     states = servers_of(item, error)
     if states:
-        facts = [f"{state.id}: voted_for {state.voted_for}  {'  '.join(remarks(state))}".rstrip() for state in states]
-        yield "The servers now", "\n".join([*draw(states), LEGEND, *facts])
+        yield "The servers now", "\n".join(picture_of(states))
     names = [name for mark in item.iter_markers("rule") for name in mark.args]
     for name in names:
         if any(other.startswith(f"{name}.") for other in names):
@@ -38,6 +37,15 @@ def lessons(item: pytest.Item, error: pytest.ExceptionInfo[BaseException]) -> It
             f"   Run without it:   {hint('break', name)}",
         ]
         yield f"The paper's rule {name}", "\n".join(statement(RULES[name])[2:] + commands)
+
+
+def picture_of(states: list[State]) -> list[str]:
+    """Return the lines that draw the servers, or their plain fields if they can't be drawn."""
+    try:
+        facts = [f"{state.id}: voted_for {state.voted_for}  {'  '.join(remarks(state))}".rstrip() for state in states]
+        return [*draw(states), LEGEND, *facts]
+    except Exception as error:  # a wrong rule may store anything, and an error here would end pytest without a report
+        return [f"They can't be drawn ({error}). Does a field have the wrong type?", *map(repr, states)]
 
 
 def servers_of(item: pytest.Item, error: pytest.ExceptionInfo[BaseException]) -> list[State]:
