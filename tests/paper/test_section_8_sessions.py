@@ -133,7 +133,7 @@ def test_a_session_remembers_a_limited_number_of_replies_whatever_the_client_say
     assert can_be_executed == can_be
 
 
-def test_a_session_remembers_a_limited_number_of_bytes():
+def test_a_command_whose_number_is_too_far_ahead_of_the_first_unanswered_is_not_executed():
     """Ours, not the paper's: no command is executed whose answer the server can't remember."""
     store = KeyValueStore()
     sessions, beyond = sessions_of(store, 1), session_entry(1, MOST + 1)

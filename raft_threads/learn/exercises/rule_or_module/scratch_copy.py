@@ -16,6 +16,7 @@ from raft_threads.learn.exercises.exercise import (
     exercise_named,
     functions_of,
 )
+from raft_threads.learn.exercises.rule_or_module.stub_comments import with_comments
 
 COPIED = ("raft_threads", "tests", ".vscode", "run_demo.py", "setup.cfg", "pyproject.toml")
 
@@ -45,7 +46,8 @@ def fill(directory: Path, exercise: Exercise) -> None:
             (directory / name).parent.mkdir(parents=True, exist_ok=True)
             shutil.copyfile(source, directory / name)  # without its permissions: the project may be read-only
     text = (PROJECT / exercise.path).read_text(encoding="utf-8")
-    (directory / exercise.path).write_bytes(emptied(text, exercise.functions).encode())  # LF, also on Windows
+    stubs = with_comments(emptied(text, exercise.functions), text, exercise.functions)
+    (directory / exercise.path).write_bytes(stubs.encode())  # LF, also on Windows
     note = {"exercise": exercise.name, "functions": exercise.functions, "project": str(PROJECT)}
     (directory / NOTE).write_text(json.dumps(note) + "\n", encoding="utf-8")
 

@@ -1,0 +1,64 @@
+"""Tells in each stub which fields our function sets, and which of our functions it calls.
+
+The paper can't tell that, because our servers have more state than Fig. 2, such as the votes of a candidate.
+"""
+
+from __future__ import annotations
+
+import ast
+import re
+import textwrap
+from collections.abc import Collection, Iterator
+from functools import lru_cache
+
+from raft_threads.learn.exercises.exercise import PROJECT, functions_in
+
+_WIDTH = 100
+# The methods with which our rules change a dictionary or a set.
+_CHANGING_METHODS = ("add", "pop", "setdefault")
+
+
+def with_comments(stubs: str, solution: str, names: Collection[str]) -> str:
+    """Return the text `stubs`, with a comment in each of the functions `names` on what it does in `solution`."""
+    lines = stubs.splitlines(keepends=True)
+    ours = functions_in(solution)
+    for name, stub in reversed(functions_in(stubs).items()):
+        if name in names:
+            statement = stub.body[-1]
+            lines.insert(statement.lineno - 1, _comment_on(ours[name], " " * statement.col_offset))
+    return "".join(lines)
+
+
+def _comment_on(function: ast.FunctionDef, indent: str) -> str:
+    """Return the lines of the comment. The names are in alphabetical order, which leaves the steps to the learner."""
+    lines = []
+    for verb, names in (("sets", set(_fields_set_by(function))), ("calls", set(_functions_called_by(function)))):
+        if names:
+            lines += textwrap.wrap(f"Ours {verb}: {', '.join(sorted(names))}", _WIDTH, subsequent_indent="    ")
+    return "".join(f"{indent}# {line}\n" for line in lines)
+
+
+def _fields_set_by(function: ast.FunctionDef) -> Iterator[str]:
+    for node in ast.walk(function):
+        if isinstance(node, (ast.Attribute, ast.Subscript)) and not isinstance(node.ctx, ast.Load):
+            yield ast.unparse(node).partition("[")[0]
+        elif isinstance(node, ast.Attribute) and node.attr in _CHANGING_METHODS:
+            yield ast.unparse(node.value)
+
+
+def _functions_called_by(function: ast.FunctionDef) -> Iterator[str]:
+    for node in ast.walk(function):
+        if isinstance(node, ast.Call):
+            called = ast.unparse(node.func)
+            if called.rpartition(".")[2] in _our_names():
+                yield called
+
+
+@lru_cache(maxsize=None)
+def _our_names() -> set[str]:
+    """Return the names of the functions, methods and classes in the paper's modules."""
+    names = set()
+    for path in PROJECT.glob("raft_threads/[a-z]*.py"):
+        text = path.read_text(encoding="utf-8")
+        names.update(re.findall(r"^ *(?:def|class) (\w+)", text, re.MULTILINE))
+    return names
