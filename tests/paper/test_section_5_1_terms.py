@@ -26,6 +26,7 @@ def test_a_server_in_any_state_adopts_a_newer_term_and_becomes_a_follower(draw):
     assert n1.role is Role.FOLLOWER
     assert n1.voted_for is None
     assert n1.leader_id is None
+    assert n1.votes == {}
 
 
 @pytest.mark.rule("F2.AllServers.2")

@@ -218,6 +218,7 @@ def test_a_candidate_that_hears_of_the_terms_leader_becomes_its_follower():
     assert reply.success
     assert n1.role is Role.FOLLOWER
     assert n1.leader_id == "n3"
+    assert n1.votes == {}
     assert n1.current_term == 2
 
 

@@ -126,6 +126,17 @@ def test_a_conflicting_entry_and_all_that_follow_it_are_deleted():
     assert n2.log.entry_at(2) is entry_2
 
 
+@pytest.mark.rule("F2.AppendEntries.3")
+def test_an_entry_conflicts_even_if_its_term_is_newer_than_that_of_the_leaders_entry():
+    """F2.AppendEntries.3: Any other term is a conflict. Here the leader's entry of term 2 replaces one of term 3."""
+    n2 = server(1, 3, id="n2", current_term=4)
+    request = append_entries(2, 4, term=4, prev=(1, 1))
+
+    replication.handle_append_entries(n2, request)
+
+    assert terms_of(n2.log) == [1, 2, 4]
+
+
 @pytest.mark.rule("F2.AppendEntries.4")
 @pytest.mark.parametrize(
     "sent, terms",

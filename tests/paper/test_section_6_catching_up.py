@@ -76,7 +76,7 @@ def test_a_change_begins_with_the_first_round_of_each_new_server():
     assert n1.catch_up.began_at == {"n4": 100.0}
 
 
-@pytest.mark.parametrize("match_index, took", [(1, -1), (2, 2.0)])
+@pytest.mark.parametrize("match_index, took", [(1, -1), (2, 2.0), (3, 2.0)])
 def test_a_round_ends_when_the_new_server_has_what_the_log_held_at_its_beginning(match_index, took):
     """Diss. §4.2.1: Entries that were appended since belong to the next round."""
     n1 = catching_up("n4", match_index={"n4": match_index}, now=100.0)

@@ -91,6 +91,16 @@ def test_a_server_that_knows_that_it_was_removed_starts_no_election(commit_index
     assert may_start_election == may_start
 
 
+def test_a_removed_server_starts_no_election_after_later_entries_are_committed():
+    """§6: A leader that removes itself may commit a client's command together with C_new."""
+    n1 = configured(LEAVING, WITHOUT_N1)
+    n1.commit_index = n1.log.append_new(1, "command", b"x").index
+
+    may_start_election = membership.may_start_election(n1)
+
+    assert not may_start_election
+
+
 def test_a_server_that_was_removed_before_its_snapshot_starts_no_election():
     """§7: A snapshot has only committed entries."""
     n1 = server(after=(7, 4), servers=("n2", "n3"))

@@ -123,6 +123,15 @@ def test_a_leader_that_is_not_in_c_new_steps_down_once_that_is_committed(commit_
     assert n1.leader_id == ("n1" if role is Role.LEADER else None)
 
 
+def test_a_leader_that_is_in_the_committed_configuration_keeps_leading():
+    """§6: Only a leader that was removed steps down."""
+    n1 = leader(1, commit_index=1)
+
+    membership.step_down_if_removed(n1)
+
+    assert n1.role is Role.LEADER
+
+
 @pytest.mark.rule("S6.11")
 @pytest.mark.parametrize(
     "stored, commit_index", [({"n1": 2, "n2": 2}, 0), ({"n2": 2, "n3": 2}, 2)], ids=["the leader and n2", "n2 and n3"]

@@ -161,7 +161,9 @@ def test_a_new_server_takes_no_snapshot_before_it_knows_which_configuration_belo
 
 
 @pytest.mark.rule("S7.5")
-@pytest.mark.parametrize("draw, next_index, needs", [(leader, 5, True), (leader, 6, False), (server, 5, False)])
+@pytest.mark.parametrize(
+    "draw, next_index, needs", [(leader, 5, True), (leader, 6, False), (leader, 7, False), (server, 5, False)]
+)
 def test_a_follower_needs_the_snapshot_when_its_next_entry_is_discarded(draw, next_index, needs):
     """S7.5: A leader whose log starts at entry 6 sends its snapshot to a follower that needs entry 5."""
     n1 = draw(3, after=(5, 3))

@@ -8,6 +8,7 @@ from raft_threads.learn.checks.properties import (
     ELECTION_SAFETY,
     LEADER_COMPLETENESS,
     LIVENESS,
+    LOG_MATCHING,
     STATE_MACHINE_SAFETY,
     InvariantViolation,
 )
@@ -148,6 +149,22 @@ def a_heartbeat_does_not_fit(cluster: DirectedCluster) -> str:
     cluster.reach("n3", commit_index=2)
     hear_an_empty_heartbeat(cluster, "n3")
     return "n1 rejected it, because its entry 2 is of another term."
+
+
+@schedule(LOG_MATCHING)
+def a_conflicting_entry_is_newer(cluster: DirectedCluster) -> str:
+    """Only n1 has an entry 2 of term 1, and only n2 has one of term 2. n3 elects n1 in term 3, so n2 must replace its
+    entry by an older one."""
+    cluster.begin("n1")
+    cluster.isolate("n1")
+    cluster.propose(b"older", via="n1")
+    cluster.hold("n2", "n1", "n3", kind=AppendEntries)
+    cluster.elect("n2")
+    cluster.heal()
+    cluster.run_until(lambda: not cluster.leads("n1"), "n1 hears of term 2")
+    cluster.elect("n1")
+    cluster.run_until(lambda: cluster.terms_of("n2") == cluster.terms_of("n1"), "n2 has the log of n1", 1.0)
+    return "n2 replaced its entry 2."
 
 
 @schedule(LEADER_COMPLETENESS)
