@@ -235,6 +235,7 @@ def test_a_transfer_that_fails_does_not_end_a_change(simulated):
 # Transfers
 
 
+@pytest.mark.beyond_the_paper
 def test_a_transfer_whose_timeout_now_is_still_in_flight_may_still_happen(cluster):
     n1 = cluster.node(cluster.elect("n1"))
     cluster.network.hold("n1", "n2", lambda message: isinstance(message, TimeoutNow))
@@ -257,6 +258,7 @@ def test_a_target_that_has_answered_no_heartbeat_is_not_asked_to_take_over(clust
     assert cluster.wait_for_leader() == "n1"
 
 
+@pytest.mark.beyond_the_paper
 def test_the_heartbeat_before_a_transfer_does_not_use_up_its_time_on_a_slow_link(simulated):
     """Each round trip takes 140 ms, and the election timeout is at most 300."""
     cluster = simulated(3, timing=Timing())

@@ -4,6 +4,8 @@ import pytest
 
 from raft_threads import SERVER_OPTIONS, NotExecuted, Timing
 
+pytestmark = pytest.mark.beyond_the_paper
+
 
 @pytest.mark.parametrize("seed", range(6))
 def test_a_leader_that_can_send_but_not_receive_is_replaced_and_starts_no_election(simulated, seed):

@@ -64,6 +64,11 @@ class Exercise(NamedTuple):
         named = [rule for rule in RULES.values() if rule.function.startswith(f"raft_threads.{self.module}.")]
         return [rule for rule in named if self.module not in OF_SECTION_5 or rule.id.startswith("F2.")]
 
+    @property
+    def is_of_figure_2(self) -> bool:
+        """Whether it asks only for Fig. 2. Then a right answer need not handle anything that comes after §5."""
+        return all(rule.id.startswith("F2.") for rule in self.rules)
+
 
 @lru_cache(maxsize=None)
 def all_exercises() -> dict[str, Exercise]:

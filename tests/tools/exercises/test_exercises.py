@@ -144,7 +144,7 @@ def test_most_rules_are_exercises_and_five_modules() -> None:
     first, second, last = (tests for _, tests in stages_of(EXERCISES[RULE], EXERCISES[RULE].functions))
     assert "tests/paper/test_section_5_4_1_election_restriction.py" in second
     assert {test.partition("::")[0] for test in first} < set(second)
-    assert last == ["tests/cluster/test_section_5_2_elections_on_servers.py"]
+    assert {*second, "tests/cluster/test_section_5_2_elections_on_servers.py"} < set(last)
     assert list(EXERCISES)[-5:] == list(MODULES) and len(EXERCISES) > 50
     assert [name for name in RULES if name in EXERCISES] == list(EXERCISES)[:-5]
 

@@ -20,6 +20,7 @@ from pathlib import Path
 from types import FrameType, FunctionType, ModuleType
 from typing import Any, Callable
 
+from raft_threads import membership
 from raft_threads.learn.exercises.exercise import Exercise, functions_in, missing_in, read_source
 from raft_threads.learn.exercises.rule_or_module.scratch_copy import exercise_in
 from raft_threads.learn.exercises.section_5.checked_calls import place_of
@@ -147,6 +148,9 @@ class WrittenFunctions:
             _add_new_members(known, vars(theirs).get(name))
         self._theirs = {name: _parts_to_run(function_in(theirs, name), path) for name in self.written}
         self.use(self.written)
+        if exercise.is_of_figure_2:
+            # With this rule of §6, a test can depose a leader only by `told_to_stand`, which Fig. 2 does not have.
+            membership.disregards = lambda request, hears_from_leader: False
 
     def _execute(self, statement: ast.stmt, path: Path, module: ModuleType) -> None:
         """Execute a statement at the top level of the learner's file. Only a definition must succeed."""

@@ -28,6 +28,9 @@ SEARCH_PATIENCE = 60
 MOST_FAILURES = 3
 LONGEST_LINE = 100
 _AT_A_BREAKPOINT = "stopped at a breakpoint"
+# How the names of test files begin.
+_OF_THE_DISSERTATION = "test_diss"
+_AFTER_SECTION_5 = ("test_section_6", "test_section_7", "test_section_8", *(f"test_figure_{n}" for n in range(10, 14)))
 
 
 class Outcome(NamedTuple):
@@ -123,9 +126,18 @@ def stages_of(exercise: Exercise, written: Sequence[str]) -> list[tuple[str, lis
     stages = {
         "the tests of what you wrote": [test for test in dict.fromkeys(own) if test.startswith("tests/paper/")],
         "all tests of this part of the paper": [path for path in files if path.startswith("tests/paper/")],
-        "whole servers in virtual time": [path for path in files if path.startswith("tests/cluster/")],
+        "the other rules, and whole servers in virtual time": _files_to_pass(exercise),
     }
     return [(says, tests) for says, tests in stages.items() if written and tests]
+
+
+def _files_to_pass(exercise: Exercise) -> list[str]:
+    """Return all test files that a right answer passes, because a mistake may show only in another rule's test."""
+    paths = [*sorted(PROJECT.glob("tests/paper/test_*.py")), *sorted(PROJECT.glob("tests/cluster/test_*.py"))]
+    paths = [path for path in paths if not path.name.startswith(_OF_THE_DISSERTATION)]
+    if exercise.is_of_figure_2:
+        paths = [path for path in paths if not path.name.startswith(_AFTER_SECTION_5)]
+    return [path.relative_to(PROJECT).as_posix() for path in paths]
 
 
 def pytest_with(python: str, directory: Path, *arguments: str) -> list[str]:
