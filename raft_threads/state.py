@@ -70,8 +70,8 @@ class State(Participant):
         """The latest configuration in the log. Servers use it whether it is committed or not (§6)."""
         return self.log.configuration
 
-    @property
-    def servers(self) -> tuple[str, ...]:  # type: ignore[misc]
+    @property  # type: ignore[misc]
+    def servers(self) -> tuple[str, ...]:
         """All servers of the configuration. At first, they are the `servers` that the constructor got."""
         return self.configuration.servers
 
