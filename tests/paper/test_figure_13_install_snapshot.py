@@ -176,6 +176,14 @@ def test_a_new_leaders_snapshot_begins_with_its_first_chunk_whatever_its_index(i
     assert compaction.wants_chunk(n2, first)
 
 
+def test_a_follower_that_receives_no_snapshot_has_none_to_continue_or_to_abandon():
+    """Fig. 13: Before the first chunk, there is no partial snapshot."""
+    n2 = server(1, id="n2", current_term=3)
+
+    assert not compaction.belongs_to(n2.incoming, CHUNKS[1])
+    assert not compaction.was_abandoned(n2)
+
+
 def test_a_partial_snapshot_is_forgotten_when_it_is_installed_or_damaged():
     """F13.5: Only that snapshot is forgotten, and not another one that arrives by now."""
     n2 = receiving(1, bytes_stored=5)

@@ -192,6 +192,15 @@ def test_a_new_leader_expects_followers_to_match_and_knows_of_nothing_that_does(
     assert n1.votes == {}
 
 
+def test_a_new_leader_begins_its_term_with_a_no_op_entry():
+    """§5.4.2, §8: Only with an entry of its own term can a leader commit those of earlier terms."""
+    n1 = candidate(1, current_term=3)
+
+    election.become_leader(n1)
+
+    assert (n1.log.last_index, n1.log.last_term) == (2, 3)
+
+
 @pytest.mark.parametrize("draw", [server, leader], ids=["follower", "leader"])
 def test_a_vote_after_the_end_of_the_election_changes_nothing(draw):
     """§5.2: Only a candidate counts votes. One more vote does not elect the leader again."""

@@ -49,6 +49,15 @@ def test_a_leader_has_entries_for_a_follower_from_the_first_that_it_has_not_sent
     assert has_entries == has_more
 
 
+def test_a_follower_has_no_entries_to_send():
+    """§5.3: Entries flow only from the leader to the other servers."""
+    n1 = server(1, 1)
+
+    has_entries = replication.has_entries_for(n1, "n2")
+
+    assert not has_entries
+
+
 def test_a_leader_without_new_entries_sends_a_heartbeat():
     """§5.2: A heartbeat is an AppendEntries without entries. It, too, says which entry comes before."""
     n1 = leader(1, 1, current_term=1)

@@ -226,7 +226,8 @@ def test_a_snapshot_is_not_due_while_it_would_leave_most_of_the_log(last_applied
 
 
 @pytest.mark.parametrize(
-    "limit, snapshot_per_log_byte, is_due", [(3, 0, True), (4, 0, False), (None, 0, False), (3, 4, True), (3, 5, False)]
+    "limit, snapshot_per_log_byte, is_due",
+    [(2, 0, True), (3, 0, True), (4, 0, False), (None, 0, False), (3, 4, True), (3, 5, False)],
 )
 def test_many_entries_call_for_a_snapshot_unless_that_is_much_larger_than_the_log(limit, snapshot_per_log_byte, is_due):
     """Ours, not the paper's: the garbage collector's pauses grow with the number of entries, not with their size."""

@@ -124,6 +124,7 @@ def test_a_command_whose_answer_was_forgotten_is_not_executed_again():
         (Session(2), 1, False),
         (Session(1, dict.fromkeys(range(1, 16), A_SIXTEENTH)), 16, True),
         (Session(1, dict.fromkeys(range(1, 17), A_SIXTEENTH)), 17, False),
+        (Session(1, dict.fromkeys(range(1, 18), A_SIXTEENTH)), 18, False),
     ],
 )
 def test_a_session_remembers_a_limited_number_of_replies_whatever_the_client_says(session, sequence, can_be):
@@ -142,6 +143,15 @@ def test_a_command_whose_number_is_too_far_ahead_of_the_first_unanswered_is_not_
 
     assert answer is None
     assert store.items == {}
+
+
+def test_a_no_op_opens_no_session():
+    """Diss. §6.3: Only a client opens one. A needless session could make that of a client expire."""
+    sessions = sessions_of(KeyValueStore(), 1)
+
+    sessions.apply(LogEntry(9, 1, NO_OP))
+
+    assert clients_in(sessions) == [1]
 
 
 def test_the_size_of_a_session_is_that_of_its_answers():
