@@ -49,6 +49,15 @@ def test_a_leader_has_entries_for_a_follower_from_the_first_that_it_has_not_sent
     assert has_entries == has_more
 
 
+def test_a_follower_has_no_entries_to_send():
+    """§5.3: Entries flow only from the leader to the other servers."""
+    n1 = server(1, 1)
+
+    has_entries = replication.has_entries_for(n1, "n2")
+
+    assert not has_entries
+
+
 def test_a_leader_without_new_entries_sends_a_heartbeat():
     """§5.2: A heartbeat is an AppendEntries without entries. It, too, says which entry comes before."""
     n1 = leader(1, 1, current_term=1)
@@ -124,6 +133,17 @@ def test_a_conflicting_entry_and_all_that_follow_it_are_deleted():
     assert reply.success
     assert terms_of(n2.log) == [1, 1, 3]
     assert n2.log.entry_at(2) is entry_2
+
+
+@pytest.mark.rule("F2.AppendEntries.3")
+def test_an_entry_conflicts_even_if_its_term_is_newer_than_that_of_the_leaders_entry():
+    """F2.AppendEntries.3: Any other term is a conflict. Here the leader's entry of term 2 replaces one of term 3."""
+    n2 = server(1, 3, id="n2", current_term=4)
+    request = append_entries(2, 4, term=4, prev=(1, 1))
+
+    replication.handle_append_entries(n2, request)
+
+    assert terms_of(n2.log) == [1, 2, 4]
 
 
 @pytest.mark.rule("F2.AppendEntries.4")
