@@ -10,7 +10,8 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        os: [ubuntu-latest, macos-latest]
+        # setup-python is reported to have no 3.9 for later versions of Ubuntu.
+        os: [ubuntu-24.04, macos-latest]
         python: ["3.9", "3.14"]
     runs-on: ${{ matrix.os }}
     timeout-minutes: 30
