@@ -9,10 +9,10 @@ import argparse
 import shutil
 import sys
 from pathlib import Path
-from typing import Any
+from typing import Any, Optional
 
 from raft_threads.cli.commands import Parsed
-from raft_threads.cli.hints import prog
+from raft_threads.cli.hints import hint, prog
 from raft_threads.learn.diagrams.run import Run
 from raft_threads.learn.diagrams.space_time import SpaceTime, Window, draw_up
 from raft_threads.learn.diagrams.svg import draw_svg
@@ -80,7 +80,8 @@ def run_diagram_command(arguments: argparse.Namespace) -> int:
         if arguments.text:
             write_text(run, arguments, window)
         else:
-            print(f"{arguments.output}: {write_svg(run, arguments.output, arguments.trace.name, window)}")
+            shows = write_svg(run, arguments.output, arguments.trace.name, window, arguments.trace)
+            print(f"{arguments.output}: {shows}")
         return DONE
     except (BadTrace, NothingToDraw, OSError) as error:
         complaint = complaint_about(error) if isinstance(error, OSError) else str(error)
@@ -88,9 +89,10 @@ def run_diagram_command(arguments: argparse.Namespace) -> int:
         return FAILED
 
 
-def write_svg(run: Run, output: Path, title: str, window: Window = Window()) -> str:
+def write_svg(run: Run, output: Path, title: str, window: Window = Window(), trace: Optional[Path] = None) -> str:
     """Draw `window` of a run into the file `output`, and return what the drawing shows.
 
+    If not all of it fits, the text also says how to draw the rest. `trace` is the run's file, if it has one.
     Raises NothingToDraw, and OSError when the file cannot be written.
     """
     refuse_empty(run, window)
@@ -98,7 +100,17 @@ def write_svg(run: Run, output: Path, title: str, window: Window = Window()) -> 
     shows = summary(picture)
     facts = [f"{key} {value}" for key, value in run.header.metadata.items() if isinstance(value, (str, int, float))]
     output.write_text(draw_svg(picture, title, ", ".join([*facts, shows])), encoding="utf-8")
+    if len(picture.rows) < picture.moments:
+        return f"{shows}; {_how_to_continue(picture, trace)}"
     return shows
+
+
+def _how_to_continue(picture: SpaceTime, trace: Optional[Path]) -> str:
+    start = f"{picture.rows[-1]:.3f}"
+    command = hint("diagram", trace or "run.trace", "--from", start, "-o", f"from-{start}.svg")
+    if trace is None:
+        return f"to draw what follows, run this again with --trace run.trace, and then: {command}"
+    return f"to draw what follows: {command}"
 
 
 def write_text(run: Run, arguments: argparse.Namespace, window: Window) -> None:
@@ -123,9 +135,9 @@ def refuse_empty(run: Run, window: Window) -> None:
 
 
 def summary(picture: SpaceTime) -> str:
-    """Return what a picture shows, and how to see the rest if it does not show all."""
+    """Return which part of the run a picture shows."""
     first, last = (picture.rows[end] if picture.rows else 0.0 for end in (0, -1))
     shown = f"{first:.3f} to {last:.3f} s"
     if len(picture.rows) < picture.moments:
-        shown += f", the first {len(picture.rows)} of {picture.moments} moments; --from {last:.3f} shows what follows"
+        shown += f", the first {len(picture.rows)} of {picture.moments} moments"
     return shown

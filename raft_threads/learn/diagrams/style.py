@@ -104,7 +104,7 @@ LANE_SAMPLES = (
 LINE_SAMPLES = (
     ("message vote", "RequestVote"),
     ("message append", "AppendEntries"),
-    ("message heartbeat", "heartbeat"),
+    ("message heartbeat", "heartbeat (idle ones are left out)"),
     ("message snapshot", "InstallSnapshot"),
     ("message append reply", "reply"),
     ("message append refusal", "rejection"),

@@ -134,7 +134,8 @@ def simulate_one(plan: Plan, trace_path: Optional[Path], diagram_path: Optional[
             print(f"trace: {trace_path}")
         if diagram_path is not None:
             drawn = Run(read_trace(lines.getvalue().splitlines(keepends=True)))
-            print(f"diagram: {diagram_path}, {write_svg(drawn, diagram_path, f'seed {plan.seed}')}")
+            shows = write_svg(drawn, diagram_path, f"seed {plan.seed}", trace=trace_path)
+            print(f"diagram: {diagram_path}, {shows}")
     except OSError as error:
         print(f"raft-threads simulate: {complaint_about(error)}", file=sys.stderr)
         return FOUND

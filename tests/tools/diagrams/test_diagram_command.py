@@ -12,6 +12,7 @@ from svg_trees import words_in
 from systems import IS_A_DIRECTORY, with_slashes
 from traces import DONE, HEARTBEAT, WRITE, Script, small
 
+from raft_threads.cli.hints import hint
 from raft_threads.learn.diagrams.space_time import MOST_ROWS, Window
 from raft_threads.learn.diagrams.text import draw_text
 from raft_threads.log import LogEntry
@@ -124,9 +125,10 @@ def test_the_command_writes_text_to_standard_output_or_a_file(say: Say, traced: 
 def test_a_long_run_is_drawn_from_its_beginning(say: Say, traced: Callable[..., None]) -> None:
     """2,000 moments a picture, and the line says where it goes on."""
     script = Script("n1", "n2", story="start" + "; exchange n1 n2 write done" * (MOST_ROWS // 4 + 5))
-    said_so = f"0.000 to 1.999 s, the first {MOST_ROWS} of {MOST_ROWS + 22} moments; --from 1.999 shows what follows"
+    said_so = f"0.000 to 1.999 s, the first {MOST_ROWS} of {MOST_ROWS + 22} moments"
+    go_on = hint("diagram", "run.trace", "--from", "1.999", "-o", "from-1.999.svg")
     traced(script)
-    assert say("diagram run.trace").out == f"run.svg: {said_so}\n"
+    assert say("diagram run.trace").out == f"run.svg: {said_so}; to draw what follows: {go_on}\n"
     assert said_so in words_in(ElementTree.parse("run.svg").getroot())
     assert say("diagram run.trace --from 1.999").out == "run.svg: 1.999 to 2.021 s\n"
 

@@ -7,6 +7,7 @@ import subprocess
 import sys
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -14,6 +15,7 @@ from commands_in_process import Say
 from processes import ROOT, command_line, environment
 
 from raft_threads.__main__ import main
+from raft_threads.learn.diagrams.space_time import draw_up
 from raft_threads.learn.rules import RULES
 from raft_threads.learn.simulation.chaos import HOSTILE_PROFILE
 from raft_threads.learn.simulation.run import Plan
@@ -94,6 +96,20 @@ def test_a_run_can_be_written_down_and_drawn(tmp_path: Path, say: Say) -> None:
     assert records
     assert (tmp_path / "run.svg").read_text(encoding="utf-8").startswith("<")
     assert "trace: run.jsonl" in out and "diagram: run.svg" in out and "fingerprint" in out
+
+
+@pytest.mark.parametrize("trace", ["--trace run.jsonl", ""])
+def test_the_advice_for_a_run_that_is_too_long_for_one_diagram_works(
+    say: Say, trace: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("raft_threads.learn.diagrams.command.draw_up", partial(draw_up, most_rows=20))
+    simulate = f"simulate --seed 3 --seconds 0.1 --diagram run.svg {trace}"
+    advice = say(simulate).out.splitlines()[-1]
+    first_part = Path("run.svg").read_bytes()
+    if not trace:
+        say(*simulate.split(), *re.search(r"again with (--trace) (\S+),", advice).groups())
+    assert say(re.search(r" (diagram .*)", advice)[1]).code == 0
+    assert len(list(Path().glob("*.svg"))) == 2 and Path("run.svg").read_bytes() == first_part
 
 
 def test_a_file_that_cannot_be_written_is_one_clear_line(say: Say) -> None:
