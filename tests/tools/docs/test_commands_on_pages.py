@@ -13,6 +13,7 @@ from string import Template
 from typing import Any
 
 import pytest
+from commands_in_process import Say
 from pages import PAGES, ROOT, Page, chosen_tests
 
 from raft_threads import __main__ as raft_threads
@@ -26,6 +27,23 @@ each_page = pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
 def test_every_command_is_understood(page: Page) -> None:
     for command in [*programs(page.shell_lines()), *programs(page.commands())]:
         assert understood(command), f"{page.name}: {' '.join(command)}"
+
+
+# A parser can't tell whether a command fits the trace that an earlier one has written, so these boxes are run.
+@pytest.mark.repeats
+@pytest.mark.parametrize(
+    "box",
+    [
+        pytest.param(box, id=page.name)
+        for page in PAGES
+        for _, box in page.boxes
+        if re.search(r"--trace \w+\.trace", box)
+    ],
+)
+def test_a_box_that_writes_a_trace_and_reads_it_runs_to_its_end(box: str, say: Say) -> None:
+    for command in programs(box.splitlines()):
+        code, _, complaint = say(*command)
+        assert code == 0, f"{' '.join(command)}: {complaint}"
 
 
 def test_every_command_on_the_pages_of_a_release_is_still_understood() -> None:
