@@ -145,14 +145,25 @@ def test_limits_on_the_pages_are_those_of_the_code(name: str, says: str, is_so: 
 @pytest.mark.parametrize("name", ["simulation.md", "your-own.md"])
 def test_the_program_prints_what_the_page_says(name: str, capsys: pytest.CaptureFixture[str]) -> None:
     program = page(name).answers()[0]  # a later one has a comment that has it refreshed
-    ports = (str(address.port) for address in free_addresses("n1", "n2", "n3").values())
-    exec(re.sub(r"(?<=127\.0\.0\.1:)\d+", lambda _: next(ports), program.code), {})
+    run_on_free_ports(program.code)
     assert capsys.readouterr().out == program.output
+
+
+def test_a_program_learns_that_its_server_leads_and_adds_another(capsys: pytest.CaptureFixture[str]) -> None:
+    counter, program = page("your-own.md").answers()
+    imports_and_class = counter.code.partition("cluster = ")[0]
+    run_on_free_ports(imports_and_class + program.code)
+    assert capsys.readouterr().out == program.output
+
+
+def run_on_free_ports(code: str) -> None:
+    ports = (str(address.port) for address in free_addresses("n1", "n2", "n3").values())
+    exec(re.sub(r"(?<=127\.0\.0\.1:)\d+", lambda _: next(ports), code), {})
 
 
 def test_a_program_of_your_own_needs_only_the_public_api() -> None:
     """`raft_threads/__init__.py` names it, and so does the page."""
-    (program,) = page("your-own.md").answers()
+    program = page("your-own.md").answers()[0]
     (imported,) = re.findall(r"^from raft_threads(\S*) import (.*)$", program.code, re.MULTILINE)
     assert imported[0] == "" and set(imported[1].split(", ")) <= set(raft_threads.PUBLIC)
     assert all(f"`{name}`" in page("your-own.md").prose for name in raft_threads.PUBLIC)
