@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import os
 import re
+import subprocess
+import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
@@ -39,14 +41,14 @@ class Files(preview.Files):
         super().end_headers()
 
 
-def write_site(directory: Path) -> None:
-    """Write the site with the runs that tests play, and Pyodide if it is here."""
+def write_site(directory: Path, all_of_it: bool = False) -> None:
+    """Write the site with the runs that tests play, or with all, and Pyodide if it is here."""
     pytest.importorskip("markdown_it", reason="the site needs markdown-it-py: pip install '.[site]'")
     from raft_threads.learn.site.command import PYODIDE as ELSEWHERE
     from raft_threads.learn.site.command import write
     from raft_threads.learn.site.recordings import all_runs
 
-    runs = [each for each in all_runs() if PLAYED.match(each.name)]
+    runs = [each for each in all_runs() if all_of_it or PLAYED.match(each.name)]
     write(directory, "https://raft.example/", str(PYODIDE) if HAS_PYODIDE else ELSEWHERE, runs, jobs=1)
 
 
@@ -56,3 +58,15 @@ def served(directory: Path, policy: str = "", types: dict[str, str] = {}, missin
     server = LocalServer(0, partial(Files, directory=str(directory), policy=policy, types=types, missing=missing))
     with serving(server):
         yield server.url
+
+
+@contextmanager
+def local_lab() -> Iterator[str]:
+    """Start `run_demo.py lab`, and return its address."""
+    command = [sys.executable, "run_demo.py", "lab", "--port", "0"]
+    with subprocess.Popen(command, cwd=ROOT, stdout=subprocess.PIPE, text=True) as lab:
+        assert lab.stdout is not None
+        try:
+            yield lab.stdout.readline().split()[0]
+        finally:
+            lab.terminate()

@@ -113,7 +113,7 @@ PUZZLES = [
         "A server forgets its vote when it crashes, and n1 can't reach n3. Can a term have two leaders again?",
         THREE,
         [
-            Move("Let n1 time out. Pause as soon as it has won.", 10_000, ["timeout", "n1"], ("n1 has won",)),
+            Move("Let n1 time out. Wait until it has won.", 10_000, ["timeout", "n1"], ("n1 has won",)),
             Move("Disconnect n1.", 45_000, ["cut-off", "n1"], too_late="n2 appends"),
             Move("Crash n2.", 46_000, ["crash", "n2"], too_late="n[23] starts an election"),
             Move("Restart n2.", 47_000, ["restart", "n2"], too_late="n3 starts an election"),

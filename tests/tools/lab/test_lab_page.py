@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import json
 import re
-import subprocess
-import sys
 import urllib.parse
 from collections.abc import Iterator
 from contextlib import closing
@@ -16,6 +14,7 @@ from typing import Any
 import pytest
 from chromium import Browser
 from processes import ROOT
+from web_site import local_lab
 
 from raft_threads.learn.lab import site_address
 from raft_threads.learn.lab.command import main
@@ -36,11 +35,8 @@ LAPTOPS = [(1366, 650), (1440, 790)]
 @pytest.fixture(scope="module")
 def url() -> Iterator[str]:
     """The lab's address."""
-    command = [sys.executable, "run_demo.py", "lab", "--port", "0"]
-    with subprocess.Popen(command, cwd=ROOT, stdout=subprocess.PIPE, text=True) as lab:
-        assert lab.stdout is not None
-        yield lab.stdout.readline().split()[0]
-        lab.terminate()
+    with local_lab() as address:
+        yield address
 
 
 @pytest.fixture
@@ -453,6 +449,24 @@ def test_a_reader_who_waits_long_wherever_the_card_allows_it_wins(page: Browser,
     play_until_won(page)
 
 
+@pytest.mark.parametrize("number", [1, 2, 5, 6])
+def test_the_clock_stops_by_itself_before_a_move_that_can_not_wait(page: Browser, url: str, number: int) -> None:
+    """Even at the fastest pace. The run is that of the hints, up to that move, and is played from its beginning."""
+    puzzle = PUZZLES[number - 1]
+    before = list(takewhile(lambda move: not move.too_late, puzzle.moves))
+    acts = [*puzzle.given, *([move.time, *move.act] for move in before)]
+    link = {"run": {**puzzle.run, "without": puzzle.rule}, "acts": acts, "time": puzzle.begins, "puzzle": number - 1}
+    page.open(f"{url}#{urllib.parse.quote(json.dumps(link))}")
+    page.until(f"document.body?.dataset.time == {puzzle.begins}")
+    for key in "+++ ":
+        page.press(key)
+    page.until(f"{TICKS} == {len(before)}")
+    assert page.ask("document.body.dataset.playing") == "false" and "can’t wait" in card(page)
+    for move in puzzle.moves[len(before) :]:
+        make(page, move)
+    play_until_won(page)
+
+
 @each_puzzle
 def test_a_reader_who_waits_long_after_every_move_wins_or_is_led_back(page: Browser, url: str, puzzle: Puzzle) -> None:
     """The card names the event that came first, and ticks no move after it."""
@@ -487,8 +501,8 @@ def test_on_a_laptop_the_wheel_reaches_the_last_card_of_a_solved_puzzle(
 # The tour
 
 
-def test_the_tour_explains_the_no_op_and_shows_a_write_on_each_side_of_a_partition(page: Browser, url: str) -> None:
-    """The button says which server gets the write. Only that of the majority is committed."""
+def test_a_reader_follows_the_tour_to_its_last_tick(page: Browser, url: str) -> None:
+    """The button says which server gets a write. During the partition, only that of the majority is committed."""
 
     def ticks(count: int) -> None:
         page.until(f"document.querySelectorAll('.tour .done').length == {count}")
@@ -526,6 +540,33 @@ def test_the_tour_explains_the_no_op_and_shows_a_write_on_each_side_of_a_partiti
     ticks(3)
     committed = "document.querySelector('[data-log=%s] [title*=\"%s\"]').dataset.committed"
     assert [page.ask(committed % write) for write in ((old, "y=2"), (new, "z=3"))] == ["false", "true"]
+    next_step(after=3)
+    for key in "h2c":
+        page.press(key)
+    ticks(3)
+    page.press(" ")
+    next_step(after=3)
+
+    # The replay may have two leaders already, depending on the times of the clicks. A new cluster has none yet.
+    page.click("[data-menu=cluster]")
+    page.click(".menu button")
+    page.until(f"document.querySelectorAll('[data-server]').length == 3 && {count_of(1)} == 3")
+    page.click(".tour [data-do=leave-out]")
+    ticks(1)
+    page.click("[data-menu=rules]")  # puts the rule back too soon
+    ticks(0)
+    page.click(".tour [data-do=leave-out]")
+    page.until(f"document.body.dataset.playing == 'true' && {count_of(1)} == 3")
+    track = box_of(page, ".track")
+    page.click_at(track["x"] + 1, track["y"] + 20)  # back to the start, so that the result is always the same
+    page.until("document.body.dataset.time == 0")
+    page.press("1")
+    page.press("3", shift=True)
+    press_and_wait(page, "t")
+    play_until_won(page)
+    ticks(2)
+    page.click("[data-do=put-back]")
+    ticks(3)
 
 
 # The page itself

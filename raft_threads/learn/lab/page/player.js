@@ -130,9 +130,14 @@ export class Player {
     return isTurn(moment) || (this.isToEvent && moment.size > 1);
   }
 
-  // See the cluster at a time that is known.
+  // See the cluster at a time that is known, or where a puzzle pauses on the way there.
   seeTime(time, now) {
     const { story } = this;
+    const pause = this.pauseBefore?.(story.countAt(time));
+    if (pause) {
+      this.playing = false;
+      time = Math.min(time, pause.t + 1);
+    }
     const count = story.countAt(time);
     const stop = story.moments.slice(story.count, count).findIndex((moment) => this.stopsAt(moment));
     this.see(stop < 0 ? count : story.count + stop + 1);
@@ -216,11 +221,13 @@ export class Player {
   }
 
   // Acts and steps wait for each other, and for the question that is being answered. The clock waits for them.
+  // They are meant for this run, so they end once the reader has begun another one.
   inTurn(work) {
+    const { story } = this;
     this.waiting += 1;
     const start = async () => {
       await this.asking;
-      await work();
+      if (story === this.story) await work();
     };
     this.turn = Promise.resolve(this.turn).then(start, start).finally(() => (this.waiting -= 1));
     return this.turn;
@@ -249,6 +256,7 @@ export class Player {
       const later = this.acts;
       this.acts = [...acts, [present, name, ...details]];
       const isThere = await this.playTo(present + 1);
+      if (story !== this.story) return undefined;
       this.acts = isThere ? acts : later;
       if (!isThere) return undefined;
       this.frontier = present;
@@ -258,7 +266,8 @@ export class Player {
     // What follows at once is seen at once.
     const to = this.frontier + 1;
     do await this.ask({ to }, 0, false);
-    while (!this.error && this.reached < to);
+    while (story === this.story && !this.error && this.reached < to);
+    if (story !== this.story) return undefined;
     if (this.error) this.acts = this.acts.slice(0, -1);
     else this.seeTime(to, performance.now());
     return undefined;
@@ -272,6 +281,7 @@ export class Player {
       const to = Math.round(this.time) + LONGEST_STEP;
       while (way > 0 && story.find(1) < 0 && this.frontier < to && !this.isWhole && !this.error) {
         await this.ask({ to, stop: "event" }, 0, false);
+        if (story !== this.story) return;
       }
       const next = story.find(way);
       if (way < 0 || next >= 0) this.see(next + 1);

@@ -41,6 +41,16 @@ export class Puzzle {
     return { made: this.moves.length, done: this.moves.length };
   }
 
+  // The first moment still to be seen, up to `end`, that completes a move if the next move can't wait.
+  pauseBefore(end, { run, acts, story: { moments, count } }) {
+    if (!run.without) return undefined;
+    const doneAfter = (seen) => this.follow({ acts, story: { moments, count: seen } }).done;
+    for (let done = doneAfter(count) + 1; done <= doneAfter(end); done += 1) {
+      if (this.moves[done]?.too_late) return moments.find((_, index) => index >= count && doneAfter(index + 1) >= done);
+    }
+    return undefined;
+  }
+
   // The acts of a run in which hints have made these moves.
   actsOf(moves) {
     return [...this.given, ...moves.map(({ time, act }) => [time, ...act])];
@@ -55,7 +65,7 @@ export class Puzzle {
     if (made === this.moves.length) return `That was the last move. Click “Play”. If no property is violated, ${hint} repeats the moves at times that work.`;
     if (isHasty) return `You went on before this move had its effect. Click “Play” to see what comes of that, or go back with ${hint}.`;
     if (done < made) return `Time must pass now: click “Play”, and wait for the tick. Or skip ahead with ${hint}.`;
-    return this.moves[made].too_late ? "The next move can’t wait, so make it while the clock is paused." : "";
+    return this.moves[made].too_late ? "The next move can’t wait, so the lab pauses here. Make it before you click “Play”." : "";
   }
 
   // Make the next move, at its time: what the reader has done besides would change its effect. Say if that was before.

@@ -82,7 +82,8 @@ const STEPS = [
     rule: "F2.RequestVote.2.1",
     beats: [
       ["Leave out the rule that a server has one vote per term. The lab replays your run without it.", (state, then, tour) => tour.without],
-      ["Look for two leaders in one term. If there are none yet, choose two servers (the second with Shift), and click “Time out”.", (state) => state.lost],
+      ["Look for two leaders in one term. If there are none yet, choose two servers (the second with Shift), and click “Time out”.", (state, then, tour) => tour.without && state.lost],
+      ["Click “Put the rule back and replay”. Then no term has two leaders.", (state, then, tour) => tour.done >= 2 && !tour.without],
     ],
   },
 ];
@@ -103,13 +104,19 @@ export class Tour {
     this.then = { leader: leaderOf(state), written: written(state), clients: state.clients.size };
   }
 
+  get isAboutViolation() {
+    return !!STEPS[this.step].rule;
+  }
+
   get isOver() {
     return this.step >= STEPS.length;
   }
 
   draw(state, without) {
     const { title, text, ifFew, read, beats, rule } = STEPS[this.step];
-    this.without = without;
+    this.without = without === rule;
+    // If the rule is back before it was missed, there can't be two leaders. So the step begins again.
+    if (rule && !this.without && this.done === 1) this.done = 0;
     for (const [index, [, test]] of beats.entries()) if (test(state, this.then, this)) this.done = Math.max(this.done, index + 1);
     const done = beats.map((_, index) => index < this.done);
     const here = done.indexOf(false);
@@ -129,7 +136,7 @@ export class Tour {
       html(
         "div",
         { class: "acts" },
-        rule && !without && html("button", { class: "main", "data-do": "leave-out", onclick: () => this.acts.leaveOut(rule) }, "Leave out this rule"),
+        rule && here === 0 && html("button", { class: "main", "data-do": "leave-out", onclick: () => this.acts.leaveOut(rule) }, "Leave out this rule"),
         !rule && html("button", { "data-do": "next", disabled: here >= 0, class: here < 0 ? "main" : "", onclick: this.acts.next }, next ? `Next: ${next.title.toLowerCase()}` : "Done"),
         html("button", { class: "plain", "data-do": "skip", onclick: this.acts.skip }, rule ? "End the tour" : "Skip the tour"),
         html("small", {}, `Read ${read}`),
