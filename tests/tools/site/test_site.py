@@ -230,6 +230,7 @@ def test_a_question_comes_before_its_answer(page: Browser) -> None:
     page.open(f"{page.home}section/5.4-safety.html")
     page.until("document.querySelector('.question .choices')")
     assert "S5 has an entry" not in page.ask("document.querySelector('.stage').textContent")
+    page.ask("document.querySelector('.scenes button').click()")  # a look at (a) doesn't change what the answer plays
     page.click(".choices button")
     page.until("document.querySelector('.verdict').textContent.startsWith('Watch. S5 has')")
     page.until("document.querySelector('.stage').dataset.playing == 'true'")
@@ -295,6 +296,17 @@ def test_a_page_names_the_part_of_python_that_does_not_arrive(site: Path, browse
     with served(site, missing="/pyodide/pyodide.asm.wasm") as home:
         browser.open(f"{home}index.html")
         browser.until("document.querySelector('.status').innerText.includes('can’t load pyodide.asm.wasm')")
+
+
+@pytest.mark.skipif(not HAS_PYODIDE, reason="no Pyodide: npm install pyodide, and set PYODIDE")
+@pytest.mark.parametrize("script", ["pyodide.mjs", "pyodide.asm.mjs"])
+def test_a_page_says_what_to_do_if_a_script_of_python_is_blocked(site: Path, browser: Browser, script: str) -> None:
+    browser.reset()
+    with served(site, missing=f"/pyodide/{script}") as home:
+        browser.open(f"{home}index.html")
+        browser.until("document.body?.dataset.python == 'failed'")
+        assert "let you reach 127.0.0.1, and click again" in browser.ask("document.querySelector('.status').innerText")
+        assert any("TypeError" in line for line in browser.complaints())  # the console has the details
 
 
 def test_a_page_gives_up_a_download_that_stalls(site: Path, browser: Browser) -> None:

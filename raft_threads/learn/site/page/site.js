@@ -55,6 +55,7 @@ function ask(stage, { scene, question, choices, right, because }) {
     panel.replaceChildren(html("h3", {}, question), verdict, html("div", { class: "bar" }, html("button", { onclick: begin }, "Ask me again")));
     stage.play.focus({ preventScroll: true });
     stage.show.scrollIntoView({ block: "nearest" });
+    stage.goTo(at); // the reader may have left this scene, or changed its cluster
     stage.toggle();
   };
   const begin = () => {

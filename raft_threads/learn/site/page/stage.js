@@ -101,8 +101,9 @@ export class Stage {
     this.scenes.replaceChildren(...(titles.length > 1 ? titles.map(button) : []));
   }
 
-  // Stop at a moment.
+  // Stop at a moment of the recording. Return to that first: a click on the cluster has replaced its later moments.
   goTo(index) {
+    this.clock.beginWith(this.recording);
     this.clock.playing = false;
     this.clock.see(index + 1);
     this.notice = undefined;
@@ -116,7 +117,7 @@ export class Stage {
     const isThere = ({ title }, index) => title && (way > 0 ? index >= story.count : index < story.count - 1);
     const index = way > 0 ? story.moments.findIndex(isThere) : story.moments.findLastIndex(isThere);
     if (index >= 0) return this.goTo(index);
-    return way > 0 && isWhole ? this.goTo(story.end - 1) : undefined;
+    return way > 0 && isWhole ? this.goTo(this.recording.moments.length - 1) : undefined;
   }
 
   // What the lab's address needs to show the same moment.
@@ -152,7 +153,7 @@ export class Stage {
 
   // A click on a server: it crashes, or starts again.
   choose(name) {
-    return this.do(this.state.servers[name].role === "down" ? "restart" : "crash", name);
+    return this.do(this.state.servers[name]?.role === "down" ? "restart" : "crash", name);
   }
 
   cut(links) {
@@ -167,7 +168,9 @@ export class Stage {
     if (down.length) await this.do("restart", ...down);
   }
 
+  // If the reader goes to a scene or another run before Python has answered, the act is dropped.
   async do(...act) {
+    const { story } = this.clock;
     if (await this.isRecordedToo(act)) return undefined;
     if (this.python.stage() === "absent") return this.report("recorded");
     if (this.python.stage() !== "ready") {
@@ -175,10 +178,11 @@ export class Stage {
       this.python.start();
       // Until then, the recording goes on.
       await new Promise((done) => this.python.onStage((stage) => stage !== "loading" && done()));
+      if (story !== this.clock.story) return undefined;
       if (this.python.stage() !== "ready") return this.report(this.python.stage() === "absent" ? "recorded" : "gone");
     }
     await this.clock.act(...act);
-    if (this.clock.error) return undefined;
+    if (this.clock.error || story !== this.clock.story) return undefined;
     this.notice = undefined;
     return Object.assign(this.clock, { playing: true, since: performance.now(), isStep: false });
   }

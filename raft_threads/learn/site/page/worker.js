@@ -14,8 +14,9 @@ function goesOn(what, amount) {
   postMessage({ share: Math.min(1, done.bytes / BYTES / 2 + done.modules / MODULES / 2) });
 }
 
-// Of a traceback, the last line says what is wrong.
-const fail = ({ message }) => postMessage({ failed: message.trim().split("\n").at(-1) });
+const fail = (advice) => postMessage({ failed: advice });
+// Where Python comes from, once site.json has said it.
+let home = root;
 
 // Count what arrives. And report what doesn't: without its WebAssembly, Pyodide waits forever.
 const download = self.fetch;
@@ -23,7 +24,7 @@ self.fetch = async (address, ...more) => {
   const response = await download(address, ...more).catch(() => undefined);
   if (!response?.ok) {
     const error = new Error(`The browser can’t load ${String(address).split("/").at(-1)}. Check the network, and click again.`);
-    if (!done.isReady) fail(error);
+    if (!done.isReady) fail(error.message);
     throw error;
   }
   const transform = (chunk, stream) => {
@@ -53,9 +54,9 @@ async function unpack(python, name) {
 
 async function load() {
   const { pyodide } = await (await fetch(new URL("site.json", root))).json();
-  const home = new URL(pyodide, root).href;
+  home = new URL(pyodide, root);
   const { loadPyodide } = await import(`${home}pyodide.mjs`);
-  const python = await loadPyodide({ indexURL: home });
+  const python = await loadPyodide({ indexURL: home.href });
   // Each line of pytest's is a sign, too.
   python.setStdout({ batched: () => goesOn() });
   await unpack(python, "raft.zip");
@@ -71,7 +72,10 @@ from raft_threads.learn.site.browser import answers, threads`);
 }
 
 const loaded = load();
-loaded.catch(fail);
+loaded.catch((error) => {
+  console.error(error);
+  fail(`Check that your network and any content blocker let you reach ${home.hostname}, and click again. The browser’s console has the details.`);
+});
 let hasTests = false;
 
 async function answer({ id, name, question }) {
