@@ -55,7 +55,11 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
 
         report.sections += lessons(item, call.excinfo)
     if report.failed and runs is not None:
-        report.sections.append(("Simulated runs", runs.leave_behind()))
+        try:
+            left_behind = runs.leave_behind()
+        except Exception as error:  # an error here would end pytest, and hide the test's own failure
+            left_behind = f"They can't be written or drawn: {error!r}"
+        report.sections.append(("Simulated runs", left_behind))
 
 
 @pytest.hookimpl(hookwrapper=True, tryfirst=True)

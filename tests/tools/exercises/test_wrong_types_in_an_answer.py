@@ -43,3 +43,14 @@ def test_a_wrong_type_is_shown_beside_the_right_one(ours, theirs, reason, tmp_pa
     outcome = run(sys.executable, tmp_path, tests)
 
     assert reason in "\n".join(outcome.failures.values()), outcome
+
+
+def test_a_test_of_whole_servers_is_reported_although_its_run_cannot_be_drawn(tmp_path):
+    exercise = exercise_named("F2.Candidates.1.1")
+    make_scratch(exercise, tmp_path)
+    text = read_source(PROJECT / exercise.path).replace("role = Role.CANDIDATE", 'role = "candidate"')
+    (tmp_path / exercise.path).write_text(text, encoding="utf-8")
+
+    outcome = run(sys.executable, tmp_path, ["tests/cluster/test_figure_8_on_servers.py"])
+
+    assert outcome.failures, outcome
