@@ -57,6 +57,7 @@ class Recording:
         for path in (trace_path, diagram_path):
             if path is not None:
                 open(path, "ab").close()
+        self._trace_path = trace_path
         self._diagram_path = diagram_path
         self._title = str(metadata["scenario"])
         self._file: io.TextIOBase = io.StringIO()
@@ -72,7 +73,8 @@ class Recording:
                 if self._diagram_path is not None:
                     self._file.seek(0)
                     run = Run(read_trace(self._file))
-                    said.append(f"Diagram: {self._diagram_path}, {write_svg(run, self._diagram_path, self._title)}")
+                    shows = write_svg(run, self._diagram_path, self._title, trace=self._trace_path)
+                    said.append(f"Diagram: {self._diagram_path}, {shows}")
         except (BadTrace, NothingToDraw) as error:
             said.append(f"There is nothing to draw: {error}")
         except OSError as error:
