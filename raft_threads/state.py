@@ -73,7 +73,11 @@ class State(Participant):
     @property  # type: ignore[misc]
     def servers(self) -> tuple[str, ...]:
         """All servers of the configuration. At first, they are the `servers` that the constructor got."""
-        return self.configuration.servers
+        return vars(self).get("servers", self.configuration.servers)
+
+    @servers.setter
+    def servers(self, servers: tuple[str, ...]) -> None:
+        vars(self)["servers"] = servers  # a program may keep its own list here; no rule reads it
 
     @property
     def peers(self) -> list[str]:
