@@ -42,6 +42,9 @@ class StatesOfLines:
         self._left: set[tuple[str, str]] = set()
         self.first_index, self.is_assumed = first_index_of(beginning)
         self.logs = Logs(self.first_index)
+        # Entries may count from 0 while commit_index counts from 1, or the other way round.
+        origins = [index for index in map(_index_by_entries, beginning) if index is not None and index <= 1]
+        self._shift_of_entries = self.first_index - min(origins, default=self.first_index)
         # Which fields have been there.
         self.fields: set[str] = set()
 
@@ -62,7 +65,9 @@ class StatesOfLines:
         server = self._name(fields["server"])
         self._check_file(server, place)
         log: Optional[Entry] = None
-        first = _first_index_in(line)
+        first, by_entries = whole_number(fields, "first_index", place), _index_by_entries(line)
+        if first is None and by_entries is not None:
+            first = by_entries + self._shift_of_entries
         if "log" in fields:
             log = self.logs.read(server, fields["log"] or [], self.first_index if first is None else first, place)
         return ServerState(
@@ -242,12 +247,11 @@ def role_named(text: str) -> Optional[str]:
     return LEADER if "leader" in text or text == "l" else None
 
 
-def _first_index_in(line: Line) -> Optional[int]:
-    """Return where a line's log begins, if its first_index or its entries say so."""
-    told = whole_number(line.fields, "first_index", line.place)
+def _index_by_entries(line: Line) -> Optional[int]:
+    """Return where a line's log begins, if its entries carry their index."""
     log = line.fields.get("log")
-    if told is not None or not isinstance(log, list):
-        return told
+    if not isinstance(log, list):
+        return None
     # An index of 0 may never have been set, as in many placeholders. Then the next entry tells.
     for position, entry in enumerate(log[:2]):
         index = entry.get("index", entry.get("Index")) if isinstance(entry, dict) else None
@@ -258,9 +262,9 @@ def _first_index_in(line: Line) -> Optional[int]:
 
 def first_index_of(lines: list[Line]) -> tuple[int, bool]:
     """Return the index of the first entry: 1 as in the paper, or 0 as in many programs; and whether that is a guess."""
-    told = [_first_index_in(line) for line in lines]
+    told = [whole_number(line.fields, "first_index", line.place) for line in lines]
     # Some programs print first_index only after their first snapshot.
-    untold = [line for line, first in zip(lines, told) if first is None]
+    untold = [line for line, first in zip(lines, told) if first is None and _index_by_entries(line) in (None, 0, 1)]
     logs = [line for line in untold if isinstance(line.fields.get("log"), list) and line.fields["log"]]
     lowest = min((first for first in told if first is not None), default=None)
     if lowest is not None and (lowest <= 1 or not logs):

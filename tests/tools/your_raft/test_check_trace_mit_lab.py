@@ -55,6 +55,14 @@ def test_entries_may_carry_their_own_index(check, kept, code):
     assert check(*commits(log, 2), line(1, 2, "leader", 1, [log[index] for index in kept], 2)).code == code
 
 
+@pytest.mark.parametrize("first, nothing", [(0, 0), (1, -1)])
+def test_entries_may_count_from_another_number_than_commit_index(check, first, nothing):
+    log = [{"index": first + position, "term": 2} for position in range(3)]
+    stored = [line(1, 2, "leader", 1, log, nothing), line(2, 2, "follower", 1, log, nothing)]
+    committed = [line(1, 2, "leader", 1, log, nothing + count) for count in (1, 3)]
+    assert check(*stored, *committed, line(1, 2, "leader", 1, log[2:], nothing + 3)).code == 0
+
+
 @pytest.mark.parametrize(
     "log, rest",
     [
