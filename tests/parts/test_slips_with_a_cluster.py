@@ -7,6 +7,7 @@ from raft_threads.learn.clusters.local_cluster import LocalCluster
 from raft_threads.learn.clusters.process_cluster import ProcessCluster
 from raft_threads.learn.simulation.cluster import SimulatedCluster
 from raft_threads.server.client.client import RefusedByStore
+from raft_threads.state_machine import KeyValueStore
 
 
 @pytest.fixture(name="cluster", params=["simulated", "real"])
@@ -52,8 +53,18 @@ def test_restart_of_a_running_process_kills_it_first():
 def test_a_server_that_is_down_or_unknown_is_named_as_such(cluster):
     cluster.crash("n2")
     for method in (getattr(cluster, "state", cluster.node), cluster.crash, cluster.elect, cluster.take_snapshot):
-        with pytest.raises(KeyError, match=r"^n2 is down.* restart\('n2'\)"):
+        with pytest.raises(KeyError, match=r"^n2 is down.* restart\('n2'\)") as error:
             method("n2")
+        assert error.value.args == ("n2",)
     for method in (cluster.node, cluster.crash, cluster.restart):
         with pytest.raises(KeyError, match=r"^there is no server 'S2'; there are n1, n2, n3"):
             method("S2")
+
+
+def test_an_answer_of_another_state_machine_is_not_taken_for_a_rejection():
+    class Mine(KeyValueStore):
+        def query(self, query):
+            return b'{"ok": false, "value": null}'
+
+    with SimulatedCluster(state_machine=Mine) as cluster:
+        assert cluster.read("x", cluster.elect("n1")) is None
