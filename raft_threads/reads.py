@@ -24,7 +24,8 @@ def read_index(state: State) -> int:
     """Return the index that we must apply before we answer a read that arrives now (§8).
 
     That is commit_index, once we have committed an entry of our own term. Until then, we have all committed entries,
-    but may not know which those are (§8). All of them come before the first entry of our term, the no-op.
+    but may not know which those are (§8). All of them come before the first entry of our term, the no-op. If the log
+    has no entry of our term yet, wait for the next one that is appended.
     """
     if state.log.term_at(state.commit_index) == state.current_term:
         return state.commit_index

@@ -18,7 +18,9 @@ LARGEST_NEW_SEED = 9999
 
 def main(argv: Sequence[str]) -> int:
     """Hold the quiz that `argv` asks for; return 0, or 130 if it was interrupted."""
-    arguments = build_parser().parse_args(argv, argparse.Namespace(questions=None))  # None: the topics decide
+    parser = build_parser()
+    parser.set_defaults(questions=None)  # the topics decide
+    arguments = parser.parse_args(argv)
     if arguments.list:
         print("\n".join(f"{name:10}{topic.asks} ({topic.sections})" for name, topic in TOPICS.items()))
         return DONE

@@ -213,9 +213,9 @@ def leave_at_once(state: State) -> None:
 
 @schedule(LEADER_COMPLETENESS, servers=FIVE[:4], bootstrap=THREE)
 def a_new_server_stores_an_entry(cluster: DirectedCluster) -> str:
-    """n4 is catching up to join n1, n2 and n3. n1's entry 2 reaches only n4, and then both are partitioned off.
+    """n4 is catching up to join n1, n2 and n3. n1's entries from index 2 on reach only n4.
 
-    n2 and n3 elect a leader.
+    Then both are partitioned off, and n2 and n3 elect a leader.
     """
     cluster.begin("n1")
     cluster.hold("n1", "n2", "n3", entry=2)
@@ -239,7 +239,7 @@ def a_new_server_stores_an_entry(cluster: DirectedCluster) -> str:
     schedule=a_new_server_stores_an_entry,
 )
 def count_new_servers(state: State) -> int:
-    """The leader counts new servers toward majorities while they catch up."""
+    """The leader counts new servers toward the majority of C_old while they catch up."""
     stored = sorted(state.match_index.values(), reverse=True)
     return stored[len(state.configuration.members) // 2]
 
