@@ -79,6 +79,10 @@ class State(Participant):
     def servers(self, servers: tuple[str, ...]) -> None:
         vars(self)["servers"] = servers  # a program may keep its own list here; no rule reads it
 
+    @servers.deleter
+    def servers(self) -> None:
+        del vars(self)["servers"]
+
     @property
     def peers(self) -> list[str]:
         """The other servers of the configuration. On a leader, also the new servers that are catching up (§6)."""

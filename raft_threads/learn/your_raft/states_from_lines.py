@@ -43,8 +43,7 @@ class StatesOfLines:
         self.first_index, self.is_assumed = first_index_of(beginning)
         self.logs = Logs(self.first_index)
         # Entries may count from 0 while commit_index counts from 1, or the other way round.
-        origins = [index for index in map(_index_by_entries, beginning) if index is not None and index <= 1]
-        self._shift_of_entries = self.first_index - min(origins, default=self.first_index)
+        self._shift_of_entries: Optional[int] = None
         # Which fields have been there.
         self.fields: set[str] = set()
 
@@ -65,9 +64,7 @@ class StatesOfLines:
         server = self._name(fields["server"])
         self._check_file(server, place)
         log: Optional[Entry] = None
-        first, by_entries = whole_number(fields, "first_index", place), _index_by_entries(line)
-        if first is None and by_entries is not None:
-            first = by_entries + self._shift_of_entries
+        first = self._first_index_in(line)
         if "log" in fields:
             log = self.logs.read(server, fields["log"] or [], self.first_index if first is None else first, place)
         return ServerState(
@@ -84,6 +81,16 @@ class StatesOfLines:
             place=place,
             first_index=first,
         )
+
+    def _first_index_in(self, line: Line) -> Optional[int]:
+        """Return where a line's log begins, if its first_index or its entries say so."""
+        told, by_entries = whole_number(line.fields, "first_index", line.place), _index_by_entries(line)
+        if told is not None or by_entries is None:
+            return told
+        if self._shift_of_entries is None:
+            is_compacted = by_entries > 1
+            self._shift_of_entries = 0 if is_compacted else self.first_index - by_entries
+        return by_entries + self._shift_of_entries
 
     def _check_file(self, server: str, place: Place) -> None:
         """Refuse two servers with one name. A server that restarts may continue in another file."""

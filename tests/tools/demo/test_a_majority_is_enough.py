@@ -194,8 +194,8 @@ def test_the_shell_understands_other_words_and_hides_no_rejection(monkeypatch):
 
 def test_if_the_majority_never_elects_a_read_fails_at_the_leader_that_is_left(simulated):
     cluster = simulated(timing=Timing())
-    cluster.patience = 2
     cluster.put("x", "1", cluster.elect("n1"))
     cluster.cut_one_way([("n2", "n1"), ("n3", "n1")])
     with pytest.raises(NotExecuted, match="no majority confirmed"):
         cluster.read("x", timeout=1)
+    assert cluster.now < 3

@@ -60,7 +60,8 @@ def test_entries_may_count_from_another_number_than_commit_index(check, first, n
     log = [{"index": first + position, "term": 2} for position in range(3)]
     stored = [line(1, 2, "leader", 1, log, nothing), line(2, 2, "follower", 1, log, nothing)]
     committed = [line(1, 2, "leader", 1, log, nothing + count) for count in (1, 3)]
-    assert check(*stored, *committed, line(1, 2, "leader", 1, log[2:], nothing + 3)).code == 0
+    idle = [line(3, 2, "follower", 1, [], nothing)] * 1020
+    assert check(*idle, *stored, *committed, line(1, 2, "leader", 1, log[2:], nothing + 3)).code == 0
 
 
 @pytest.mark.parametrize(
