@@ -199,3 +199,16 @@ def test_if_the_majority_never_elects_a_read_fails_at_the_leader_that_is_left(si
     with pytest.raises(NotExecuted, match="no majority confirmed"):
         cluster.read("x", timeout=1)
     assert cluster.now < 3
+
+
+def test_a_read_waits_for_an_election_beyond_its_timeout_if_no_leader_is_left(simulated):
+    cluster = simulated(timing=Timing())
+    cluster.put("x", "1", cluster.elect("n1"))
+    cluster.isolate("n1")
+    reading = cluster.begin(lambda: cluster.read("x", timeout=0.5))
+    cluster.run_for(0.01)
+    cluster.crash("n1")
+    cluster.isolate("n2")
+    cluster.run_for(1)
+    cluster.heal()
+    assert reading.result() == "1"
