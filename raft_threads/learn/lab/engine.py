@@ -15,7 +15,7 @@ from raft_threads.learn.lab.moments import Moment
 from raft_threads.learn.lab.run import Run
 from raft_threads.learn.lab.settings import BadQuestion, Settings, settings_from
 from raft_threads.learn.simulation.reports import places_of
-from raft_threads.server.system.platforms import LONGEST_WAIT
+from raft_threads.server.system.platforms import CHECK_SIGNALS_EVERY
 
 # For how long to work on one answer (seconds). The page then draws what it got, and asks again. If it draws
 # nothing on the way to a far moment, it can wait longer.
@@ -55,7 +55,7 @@ class Engine:
         try:
             while True:
                 try:
-                    question, answers = self._questions.get(timeout=LONGEST_WAIT)
+                    question, answers = self._questions.get(timeout=CHECK_SIGNALS_EVERY)
                 except queue.Empty:
                     continue
                 try:

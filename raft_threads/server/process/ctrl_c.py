@@ -3,15 +3,21 @@
 In Python 3.14, KeyboardInterrupt may come after `with lock:` has taken the lock, but before the block has begun. The
 lock is then never released. In all versions, it may come just after `Condition.wait` has released the lock. The `with`
 around it then raises "cannot release un-acquired lock" instead.
+
+Python may also overlook a signal: if one comes just as the main thread begins to wait, its handler runs only after the
+wait. So that thread must not wait without a timeout.
 """
 
 from __future__ import annotations
 
 import threading
+import time
 from functools import wraps
-from typing import Any, Callable
+from typing import Any, Callable, Optional
 
 from raft_threads.server.node import Node
+from raft_threads.server.process.forks import LockOfAnotherProcess
+from raft_threads.server.system.platforms import CHECK_SIGNALS_EVERY
 
 
 def is_held(condition: threading.Condition) -> bool:
@@ -52,4 +58,15 @@ class InterruptibleNode(Node):
     change_members = _repairing("change_members")
     transfer_leadership = _repairing("transfer_leadership")
     take_snapshot = _repairing("take_snapshot")
-    wait_until_stopping = _repairing("wait_until_stopping")
+    _wait_with_the_lock = _repairing("wait_until_stopping")
+
+    def wait_until_stopping(self) -> Optional[Exception]:
+        """Do what Node.wait_until_stopping does, and miss no signal meanwhile."""
+        monitor = self.monitor
+        if threading.current_thread() is threading.main_thread() and not is_held(monitor.stopping_began):
+            # Not a timed wait on the condition: that takes the lock again and again, and a signal handler that came
+            # then could not wait for `stop`.
+            while not monitor.stopping and not isinstance(monitor.lock, LockOfAnotherProcess):
+                time.sleep(CHECK_SIGNALS_EVERY)
+        failure: Optional[Exception] = self._wait_with_the_lock()
+        return failure

@@ -1,0 +1,62 @@
+"""A program that runs until a signal comes also ends if that comes just as its main thread begins to wait.
+
+CPython then notes the signal, but wakes no thread. `interrupt_main` has the same effect, and needs no luck.
+"""
+
+import pytest
+from processes import run_code
+from raw_sockets import free_addresses
+
+WITH_SUCH_A_SIGNAL = """
+import _thread, os, signal, sys, threading, traceback
+from processes import main_thread_is_busy, wait_until
+
+def main_thread_waits():
+    innermost = sys._current_frames()[threading.main_thread().ident]
+    functions = [frame.f_code.co_name for frame, _ in traceback.walk_stack(innermost)]
+    return waits_in in functions and not main_thread_is_busy(os.getpid())
+
+def interrupt():
+    wait_until(main_thread_waits, "the main thread does not wait")
+    _thread.interrupt_main()
+
+waits_in = sys.argv.pop(1)
+signal.signal(signal.SIGINT, signal.default_int_handler)
+threading.Thread(target=interrupt, daemon=True).start()
+"""
+COMMAND = """
+from raft_threads.cli.programs import main
+sys.exit(main())
+"""
+OWN_PROGRAM = """
+from raft_threads import RaftServer
+from raft_threads.server.network.addresses import Address
+from raft_threads.state_machine import KeyValueStore
+
+with RaftServer("n1", {"n1": Address("127.0.0.1", int(sys.argv[1]))}, sys.argv[2], KeyValueStore()) as server:
+    try:
+        server.node.wait_until_stopping()
+    except KeyboardInterrupt:
+        print("interrupted")
+"""
+
+
+@pytest.fixture
+def address():
+    return free_addresses("n1")["n1"]
+
+
+def test_it_ends_a_server(address, tmp_path):
+    serve = ["serve", "--id", "n1", "--cluster", f"n1={address}", "--data-dir", str(tmp_path)]
+    done = run_code(WITH_SUCH_A_SIGNAL + COMMAND, "wait_until_stopping", *serve)
+    assert done.returncode == 0, done.stderr
+
+
+def test_it_ends_the_wait_of_a_program_with_its_own_server(address, tmp_path):
+    done = run_code(WITH_SUCH_A_SIGNAL + OWN_PROGRAM, "wait_until_stopping", str(address.port), str(tmp_path))
+    assert done.stdout == "interrupted\n", done.stderr
+
+
+def test_it_ends_the_lab():
+    done = run_code(WITH_SUCH_A_SIGNAL + COMMAND, "work", "lab", "--port", "0")
+    assert done.returncode == 0, done.stderr
