@@ -5,6 +5,7 @@ import os
 import random
 from contextlib import ExitStack, contextmanager
 from itertools import combinations
+from unittest.mock import Mock
 
 import pytest
 
@@ -212,3 +213,11 @@ def test_a_read_waits_for_an_election_beyond_its_timeout_if_no_leader_is_left(si
     cluster.run_for(1)
     cluster.heal()
     assert reading.result() == "1"
+
+
+def test_a_put_whose_repeat_is_rejected_may_still_have_been_executed(monkeypatch):
+    errors = [OutcomeUnknown("no result"), NotExecuted("rejected"), NotExecuted("rejected")]
+    with shell_on() as (cluster, type_in):
+        monkeypatch.setattr(cluster, "execute", Mock(side_effect=errors))
+        said = type_in("put x 1")
+    assert "may have been executed: no result" in said and "not executed" not in said
