@@ -17,5 +17,9 @@ jobs:
       - uses: actions/setup-python@v7
         with:
           python-version: "3.14"
-      - run: python3 -m venv .venv && .venv/bin/pip install -q pytest pytest-timeout
-      - run: .venv/bin/python -m pytest -m soak --durations=20
+      # Without the extra and Pyodide, the long tests of the web site would be skipped.
+      - run: python3 -m venv .venv-dev && .venv-dev/bin/pip install -q '.[site,test]'
+      - run: |
+          version=$(.venv-dev/bin/python -c 'from raft_threads.learn.site.command import VERSION; print(VERSION)')
+          npm install --silent --no-save --prefix .venv-dev "pyodide@$version"
+      - run: .venv-dev/bin/python -m pytest -m soak --durations=20
