@@ -274,6 +274,16 @@ def test_a_link_shows_the_same_moment(page: Browser, url: str) -> None:
     page.until(f"{picture} == {json.dumps(before)}")
 
 
+def test_the_picture_of_two_leaders_has_no_votes_for_a_leader_of_an_older_term(page: Browser, url: str) -> None:
+    """Readers of the tour get there: they have disconnected a leader."""
+    acts = [[1000, "timeout", "n2"], [100_000, "cut-off", "n2"], [110_000, "timeout", "n1", "n3"]]
+    open_at(page, url, 200_000, acts, servers=3, without="F2.RequestVote.2.1")
+    page.until("document.body.dataset.lost == 'Election Safety' && document.querySelector('.counted')")
+    assert page.ask(f"[...document.querySelectorAll('{LEADER}')].map((each) => each.dataset.term)") == ["2", "1", "2"]
+    assert page.ask("document.querySelectorAll('svg:has([data-server]) .counted').length") == 2
+    assert page.ask("document.querySelector('svg:has([data-server])').textContent").count("votes: ") == 2
+
+
 def test_a_link_to_a_loss_shows_it(page: Browser, url: str) -> None:
     """Also for others, whose lab has not played the run yet: it plays to the end of that microsecond."""
     without = {"servers": 3, "without": "F2.RequestVote.2.1"}

@@ -4,6 +4,11 @@
 import { readsAt } from "./clients.js";
 import { isCommitted } from "./state.js";
 
+export function isNewestLeader(name, servers) {
+  const leaders = Object.values(servers).filter(({ role }) => role === "leader");
+  return leaders.includes(servers[name]) && leaders.every(({ term }) => term <= servers[name].term);
+}
+
 // Return what `name` counts at a time, in two forms, and who has said yes; undefined if it counts nothing. With
 // `isOfVotes`, of a leader what has elected it.
 export function counted(name, state, time, isOfVotes = false) {
