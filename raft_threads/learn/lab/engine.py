@@ -37,7 +37,8 @@ class Engine:
     def __init__(self, trace: Sequence[Moment] = ()) -> None:
         """`trace` is what the settings `play="trace"` mean."""
         self._trace = trace
-        self._questions: queue.Queue[tuple[Any, queue.Queue[Any]]] = queue.Queue()
+        # Ctrl-C in `get` could leave the lock of a Queue in a wrong state.
+        self._questions: queue.SimpleQueue[tuple[Any, queue.Queue[Any]]] = queue.SimpleQueue()
         self._run: Optional[Run] = None
         self._window, self._asked_at = "", 0.0
 

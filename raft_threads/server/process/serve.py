@@ -116,6 +116,7 @@ def run_until_stopped(server: KeyValueServer) -> int:
         failure = server.node.wait_until_stopping()
         ignore_signals(STOP_SIGNALS)  # the server is already stopping
     except StopRequested:
+        failure = server.node.failure  # it may have failed just before the signal
         logger.debug("%s was asked to stop", server.id)
     finally:
         server.stop()
