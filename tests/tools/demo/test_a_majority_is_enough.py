@@ -221,3 +221,15 @@ def test_a_put_whose_repeat_is_rejected_may_still_have_been_executed(monkeypatch
         monkeypatch.setattr(cluster, "execute", Mock(side_effect=errors))
         said = type_in("put x 1")
     assert "may have been executed: no result" in said and "not executed" not in said
+
+
+def test_a_read_is_not_executed_if_its_leader_and_the_majority_are_lost_meanwhile(simulated):
+    cluster = simulated(timing=Timing())
+    cluster.put("x", "1", cluster.elect("n1"))
+    cluster.isolate("n1")
+    reading = cluster.begin(lambda: cluster.read("x", timeout=0.5))
+    cluster.run_for(0.01)
+    cluster.crash("n1")
+    cluster.crash("n2")
+    with pytest.raises(NotExecuted, match="A majority must be running"):
+        reading.result()
