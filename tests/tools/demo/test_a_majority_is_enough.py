@@ -223,7 +223,8 @@ def test_a_put_whose_repeat_is_rejected_may_still_have_been_executed(monkeypatch
     assert "may have been executed: no result" in said and "not executed" not in said
 
 
-def test_a_read_is_not_executed_if_its_leader_and_the_majority_are_lost_meanwhile(simulated):
+@pytest.mark.parametrize("error", [NotExecuted, OutcomeUnknown, TimeoutError])
+def test_a_program_may_catch_any_usual_error_if_leader_and_majority_are_lost_during_a_call(simulated, error):
     cluster = simulated(timing=Timing())
     cluster.put("x", "1", cluster.elect("n1"))
     cluster.isolate("n1")
@@ -231,5 +232,5 @@ def test_a_read_is_not_executed_if_its_leader_and_the_majority_are_lost_meanwhil
     cluster.run_for(0.01)
     cluster.crash("n1")
     cluster.crash("n2")
-    with pytest.raises(NotExecuted, match="A majority must be running"):
+    with pytest.raises(error, match="A majority must be running"):
         reading.result()
