@@ -60,7 +60,8 @@ def edited_lines() -> dict[str, set[int]]:
     """Return the lines of the package that differ from the last commit, by file; none if git can't tell."""
     try:
         command = ["git", "diff", "--no-color", "--no-ext-diff", "--no-prefix", "--relative", "-U0", "HEAD"]
-        diff = subprocess.run([*command, "--", "raft_threads"], cwd=ROOT, capture_output=True, errors="replace").stdout
+        command += ["--", "raft_threads"]
+        diff = subprocess.run(command, cwd=ROOT, capture_output=True, encoding="utf-8", errors="replace").stdout
     except OSError:
         return {}
     edited: dict[str, set[int]] = {}
