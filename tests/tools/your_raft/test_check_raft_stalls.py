@@ -12,7 +12,7 @@ from raft_threads.learn.your_raft.check_raft.exceptions import Exceptions
 from raft_threads.learn.your_raft.check_raft.explain_stall import Stall
 from raft_threads.learn.your_raft.check_raft.steps import Steps
 from raft_threads.learn.your_raft.check_raft.traffic import SENT, Message, Rpc, Step
-from raft_threads.messages import RequestVote, RequestVoteReply
+from raft_threads.messages import AppendEntries, AppendEntriesReply, RequestVote, RequestVoteReply
 
 LATE_IN_A_RUN = "an old leader restarts the timer"
 
@@ -87,6 +87,25 @@ def test_a_server_that_runs_once_after_a_lost_message_is_still_the_one_whose_tim
         traffic.append(Message(voter, candidate, "vote", Rpc(request, denial), answer=False))
     stall = Stall([Step(SENT, message, 0.0, None) for message in traffic], ["n1", "n2", "n3"], ["n2", "n3"], 0.0)
     assert stall.cause().evidence.endswith("n3 rejects every vote but runs only 1 time itself.")
+
+
+@pytest.mark.parametrize(
+    "name", ["a leader does not count itself", "an answer is never sent", "a rejection is never sent"]
+)
+def test_the_few_elections_on_a_busy_machine_do_not_hide_the_cause(tmp_path, monkeypatch, name) -> None:
+    monkeypatch.setattr(Steps, "_progress_timeout", lambda self: 16.0)
+    pauses_every_3_seconds = {"0.05 if": "(0.5 if time.monotonic() % 3 > 2.9 else 0.05) if"}
+    assert STALLS[name].rule in explanation(Variant({**STALLS[name].changes, **pauses_every_3_seconds}), tmp_path)
+
+
+@pytest.mark.parametrize(("newer", "rule"), [(1, "F2.Leaders.3.2"), (20, "F2.AllServers.2")])
+def test_a_leader_is_said_to_ignore_a_newer_term_only_if_it_goes_on_after_that(newer, rule) -> None:
+    traffic, request = [], AppendEntries(1, "n1", 7, 1, (), 0)
+    for term in [1] * 20 + [2] * newer:
+        traffic.append(Message("n1", "n2", "append", Rpc(request)))
+        traffic.append(Message("n2", "n1", "reply", Rpc(request, AppendEntriesReply(term, False)), answer=False))
+    stall = Stall([Step(SENT, message, 0.0, None) for message in traffic], ["n1", "n2", "n3"], ["n1", "n2"], 0.0)
+    assert stall.cause().rules == rule
 
 
 def test_leaders_that_do_not_last_are_not_blamed_for_the_few_rejections_that_they_get(tmp_path: Path) -> None:

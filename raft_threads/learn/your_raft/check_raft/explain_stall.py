@@ -18,6 +18,9 @@ from raft_threads.server.events.sentences import counted, listed
 ELECTION, REPLICATION, COMMIT, ANSWER = "an election", "replication", "a commit", "the answer to the client"
 # With so many terms in turn, the trouble may be that no leader lasts. And fewer messages than FEW may be bad luck.
 MANY_TERMS, FEW = 3, 5
+# After so many seconds and AppendEntries, a leader could have served a client. Then the elections are not the trouble:
+# any busy machine causes a few.
+ENOUGH_SECONDS, ENOUGH_APPENDS = 1.0, 50
 
 
 class Cause(NamedTuple):
@@ -73,6 +76,7 @@ class Stall:
         self._ever = [step.message for step in traffic if step.what == SENT and step.message.receiver in names]
         recent = [step for step in traffic if step.when >= since]
         self._sent = [step.message for step in recent if step.what == SENT and step.message.sender in connected]
+        self._sent_at = {step.message: step.when for step in recent if step.what == SENT}
         self._arrived = [step.message for step in recent if step.what == ARRIVED and step.message.receiver in connected]
         self._among = [message for message in self._sent if message.receiver in connected]
 
@@ -95,7 +99,9 @@ class Stall:
         ((term, _),) = by_term.most_common(1)
         longest = [message for message in appends if message.term == term]
         leader, terms = longest[0].sender, {each.term for each in self._among if each.asks(RequestVote)} | {*by_term}
-        if len(terms) < MANY_TERMS and len(longest) >= FEW:
+        seconds = self._sent_at[longest[-1]] - self._sent_at[longest[0]]
+        has_lasted = seconds >= ENOUGH_SECONDS and len(longest) >= ENOUGH_APPENDS
+        if has_lasted or (len(terms) < MANY_TERMS and len(longest) >= FEW):
             return self._of_replication(leader, longest) or self._of_commit(leader, longest)
         evidence = f"There are {counted(len(terms), 'term')} and {counted(len(by_term), 'leader')}. The one that lasts "
         evidence += f"longest, {leader}, sends {len(longest)} AppendEntries."
@@ -164,7 +170,7 @@ class Stall:
             evidence = f"{leader} leads, and sends AppendEntries to {others}, but none to {name}."
             question = "Does it wait for one follower's reply before it sends to the next, or forever for a lost one?"
             return Cause(REPLICATION, evidence, question, "F2.Leaders.1, F2.Leaders.3")
-        if not replies and all(each.is_for_clients or each.asks(RequestVote) for each in answers):
+        if not replies and not any(map(_may_answer_append_entries, answers)):
             evidence = f"{name} answers none of the {len(requests)} AppendEntries of {leader}, the leader."
             question = "Is it blocked, or does it skip the reply when it rejects entries?"
             return Cause(REPLICATION, evidence, question, "F2.Followers.1, F2.AppendEntries.2")
@@ -176,9 +182,9 @@ class Stall:
 
     def _of_rejections(self, name: str, leader: str, replies: list[Message]) -> Cause:
         evidence = f"{name} rejects {len(replies)} AppendEntries of {leader}, the leader, in a row"
-        last = replies[-1].rpc
-        if last is not None and last.reply is not None and last.reply.term > last.request.term:
-            evidence += f", because it is in term {last.reply.term}, and {leader} in term {last.request.term}."
+        late = replies[-FEW].rpc  # not the last: a leader that does step down gets such a reply, too
+        if late is not None and late.reply is not None and late.reply.term > late.request.term:
+            evidence += f", because it is in term {late.reply.term}, and {leader} in term {late.request.term}."
             return Cause(REPLICATION, evidence, "Does a reply with a newer term make it step down?", "F2.AllServers.2")
         first, final = replies[0].append_entries.prev_log_index, replies[-1].append_entries.prev_log_index
         accepted = (each for each in self._ever if each.sender == name and each.accepts_entries())
@@ -228,6 +234,11 @@ class Stall:
         asked = (each for each in self._arrived if each.receiver == server and each.sender not in self._names)
         answers = (each for each in self._sent if each.sender == server and each.receiver not in self._names)
         return f"From clients, {server} gets {kinds(asked)}; it answers with {kinds(answers)}."
+
+
+def _may_answer_append_entries(message: Message) -> bool:
+    """Return whether this is the reply to an AppendEntries, or a message between servers that we can't read."""
+    return not message.is_for_clients and (message.rpc is None or message.answers(AppendEntries))
 
 
 def _of_a_voter(
