@@ -93,19 +93,35 @@ def test_a_server_that_runs_once_after_a_lost_message_is_still_the_one_whose_tim
     "name", ["a leader does not count itself", "an answer is never sent", "a rejection is never sent"]
 )
 def test_the_few_elections_on_a_busy_machine_do_not_hide_the_cause(tmp_path, monkeypatch, name) -> None:
-    monkeypatch.setattr(Steps, "_progress_timeout", lambda self: 16.0)
+    monkeypatch.setattr(Steps, "_progress_timeout", lambda self: 18.0)
     pauses_every_3_seconds = {"0.05 if": "(0.5 if time.monotonic() % 3 > 2.9 else 0.05) if"}
     assert STALLS[name].rule in explanation(Variant({**STALLS[name].changes, **pauses_every_3_seconds}), tmp_path)
 
 
+def cause_of(exchanges):
+    """Each exchange has the term and prev_log_index of n1's request, and the term and success of n2's reply."""
+    traffic = []
+    for term, index, term_of_reply, success in exchanges:
+        request, reply = AppendEntries(term, "n1", index, 1, (), 0), AppendEntriesReply(term_of_reply, success)
+        traffic.append(Message("n1", "n2", "append", Rpc(request)))
+        traffic.append(Message("n2", "n1", "reply", Rpc(request, reply), answer=success))
+    steps = [Step(SENT, message, number / 100, None) for number, message in enumerate(traffic)]
+    return Stall(steps, ["n1", "n2", "n3"], ["n1", "n2"], 0.0).cause()
+
+
 @pytest.mark.parametrize(("newer", "rule"), [(1, "F2.Leaders.3.2"), (20, "F2.AllServers.2")])
 def test_a_leader_is_said_to_ignore_a_newer_term_only_if_it_goes_on_after_that(newer, rule) -> None:
-    traffic, request = [], AppendEntries(1, "n1", 7, 1, (), 0)
-    for term in [1] * 20 + [2] * newer:
-        traffic.append(Message("n1", "n2", "append", Rpc(request)))
-        traffic.append(Message("n2", "n1", "reply", Rpc(request, AppendEntriesReply(term, False)), answer=False))
-    stall = Stall([Step(SENT, message, 0.0, None) for message in traffic], ["n1", "n2", "n3"], ["n1", "n2"], 0.0)
-    assert stall.cause().rules == rule
+    assert cause_of([(1, 7, 1, False)] * 20 + [(1, 7, 2, False)] * newer).rules == rule
+
+
+def test_a_leader_that_was_deposed_gets_no_more_time_to_move_next_index_back() -> None:
+    going_back = [(1, index, 1, False) for index in range(40, 20, -1)]
+    assert cause_of(going_back).may_pass
+    assert not cause_of([*going_back, (1, 20, 2, False)]).may_pass
+
+
+def test_a_dozen_leaders_in_turn_are_the_cause_however_much_each_one_sends() -> None:
+    assert cause_of([(term, 0, term, True) for term in range(1, 13) for _ in range(60)]).step == "an election"
 
 
 def test_leaders_that_do_not_last_are_not_blamed_for_the_few_rejections_that_they_get(tmp_path: Path) -> None:

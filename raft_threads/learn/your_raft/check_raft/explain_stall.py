@@ -18,9 +18,9 @@ from raft_threads.server.events.sentences import counted, listed
 ELECTION, REPLICATION, COMMIT, ANSWER = "an election", "replication", "a commit", "the answer to the client"
 # With so many terms in turn, the trouble may be that no leader lasts. And fewer messages than FEW may be bad luck.
 MANY_TERMS, FEW = 3, 5
-# After so many seconds and AppendEntries, a leader could have served a client. Then the elections are not the trouble:
+# A leader has lasted if it sent so many AppendEntries, and such a share of all. Then the elections are not the trouble:
 # any busy machine causes a few.
-ENOUGH_SECONDS, ENOUGH_APPENDS = 1.0, 50
+ENOUGH_APPENDS, ENOUGH_SHARE = 50, 0.2
 
 
 class Cause(NamedTuple):
@@ -76,7 +76,6 @@ class Stall:
         self._ever = [step.message for step in traffic if step.what == SENT and step.message.receiver in names]
         recent = [step for step in traffic if step.when >= since]
         self._sent = [step.message for step in recent if step.what == SENT and step.message.sender in connected]
-        self._sent_at = {step.message: step.when for step in recent if step.what == SENT}
         self._arrived = [step.message for step in recent if step.what == ARRIVED and step.message.receiver in connected]
         self._among = [message for message in self._sent if message.receiver in connected]
 
@@ -99,8 +98,7 @@ class Stall:
         ((term, _),) = by_term.most_common(1)
         longest = [message for message in appends if message.term == term]
         leader, terms = longest[0].sender, {each.term for each in self._among if each.asks(RequestVote)} | {*by_term}
-        seconds = self._sent_at[longest[-1]] - self._sent_at[longest[0]]
-        has_lasted = seconds >= ENOUGH_SECONDS and len(longest) >= ENOUGH_APPENDS
+        has_lasted = len(longest) >= max(ENOUGH_APPENDS, ENOUGH_SHARE * len(appends))
         if has_lasted or (len(terms) < MANY_TERMS and len(longest) >= FEW):
             return self._of_replication(leader, longest) or self._of_commit(leader, longest)
         evidence = f"There are {counted(len(terms), 'term')} and {counted(len(by_term), 'leader')}. The one that lasts "
@@ -182,9 +180,9 @@ class Stall:
 
     def _of_rejections(self, name: str, leader: str, replies: list[Message]) -> Cause:
         evidence = f"{name} rejects {len(replies)} AppendEntries of {leader}, the leader, in a row"
-        late = replies[-FEW].rpc  # not the last: a leader that does step down gets such a reply, too
-        if late is not None and late.reply is not None and late.reply.term > late.request.term:
-            evidence += f", because it is in term {late.reply.term}, and {leader} in term {late.request.term}."
+        # Not the last reply: a leader that does step down gets one with a newer term, too.
+        if newer := _newer_term_in(replies[-FEW]):
+            evidence += f", because it is in term {newer}, and {leader} in term {replies[-1].term}."
             return Cause(REPLICATION, evidence, "Does a reply with a newer term make it step down?", "F2.AllServers.2")
         first, final = replies[0].append_entries.prev_log_index, replies[-1].append_entries.prev_log_index
         accepted = (each for each in self._ever if each.sender == name and each.accepts_entries())
@@ -198,7 +196,8 @@ class Stall:
             return Cause(REPLICATION, f"{evidence}, and prev_log_index {moves}.", question, "F2.Leaders.3.2")
         if final > 1:
             evidence += f", and prev_log_index only goes back from {first} to {final}."
-            return Cause(REPLICATION, evidence, "Does the leader try again at once?", "F2.Leaders.3.2", may_pass=True)
+            may_pass = _newer_term_in(replies[-1]) is None  # the next leader would have to begin again
+            return Cause(REPLICATION, evidence, "Does the leader try again at once?", "F2.Leaders.3.2", may_pass)
         question = "Does the follower accept entries at the start of the log, and does next_index stop there?"
         evidence += f", although prev_log_index is down to {final}."
         return Cause(REPLICATION, evidence, question, "F2.AppendEntries.2, F2.Leaders.3.2")
@@ -234,6 +233,12 @@ class Stall:
         asked = (each for each in self._arrived if each.receiver == server and each.sender not in self._names)
         answers = (each for each in self._sent if each.sender == server and each.receiver not in self._names)
         return f"From clients, {server} gets {kinds(asked)}; it answers with {kinds(answers)}."
+
+
+def _newer_term_in(message: Message) -> Optional[int]:
+    """Return the term of a reply, if it is newer than that of its request."""
+    reply = None if message.rpc is None else message.rpc.reply
+    return reply.term if reply is not None and reply.term > message.term else None
 
 
 def _may_answer_append_entries(message: Message) -> bool:
