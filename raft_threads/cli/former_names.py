@@ -218,6 +218,7 @@ FORMER_CONTENTS = {
     "events.*": "server.events.events.*",
     "first_server.HEARTBEAT_INTERVAL": "first_server.TIMING.heartbeat_interval",
     "garbage.spare_what_lives_long": "server.system.garbage.freeze_survivors",
+    "learn.clusters.cluster.NoLeaderLeft": "learn.clusters.leader_search.NoLeaderLeft",
     "learn.exercises.rule_or_module.run_tests.INSTALL": "learn.rules.find_pytest.INSTALL",
     "learn.exercises.rule_or_module.run_tests.failures_in": "cli.former_names.failures_in",
     "learn.site.pages.READING": "cli.former_names.READING",
