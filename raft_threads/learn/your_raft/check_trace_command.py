@@ -96,6 +96,12 @@ def check_files(arguments: argparse.Namespace) -> int:
         return refuse(complaint_about(error))
     if reader.unreadable is not None and all(finding.lacks_a_line for finding in shown.findings):
         return refuse(f"{reader.unreadable}: this state is not valid JSON, so the run can't be checked; correct it")
+    _print_report(shown, wrong, tried, reader, arguments.output)
+    return BROKEN if shown.findings else SOUND
+
+
+def _print_report(shown: Verdict, wrong: list[str], tried: Tried, reader: Reader, output: Optional[Path]) -> None:
+    """Print which runs are wrong, and explain the first. If none is, print what they have tried."""
     count = tried.counts["runs"]
     if wrong and count > 1:
         are = "is" if len(wrong) == 1 else "are"
@@ -104,8 +110,7 @@ def check_files(arguments: argparse.Namespace) -> int:
     if tried.needs_first_index:
         lines += points("Not checked:", [tried.needs_first_index])
     which = "the run" if wrong or count == 1 else f"the first run, {name_of(shown)}"
-    print("\n".join([*lines, *how_to_see(shown, arguments.output, which)]))
-    return BROKEN if shown.findings else SOUND
+    print("\n".join([*lines, *how_to_see(shown, output, which)]))
 
 
 def noted(runs: Iterable[Verdict], wrong: list[str], tried: Tried) -> Iterator[Verdict]:

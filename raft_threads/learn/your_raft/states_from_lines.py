@@ -278,12 +278,17 @@ def first_index_of(lines: list[Line]) -> tuple[int, bool]:
         return min(1, lowest), False
     if any(line.fields.get("commit_index") == -1 for line in lines):
         return 0, bool(logs)
+    return _first_index_by_placeholder(logs), bool(logs)
+
+
+def _first_index_by_placeholder(logs: list[Line]) -> int:
+    """Return 1 without a placeholder. With one, return its index: 0, unless a leader's commit_index says otherwise."""
     # A snapshot may later give the placeholder a real term.
     with_placeholder = list(takewhile(_begins_with_placeholder, logs))
     if not with_placeholder:
-        return 1, bool(logs)
+        return 1
     indexes = map(first_index_by_commit, with_placeholder)
-    return next((index for index in indexes if index is not None), 0), True
+    return next((index for index in indexes if index is not None), 0)
 
 
 def _begins_with_placeholder(line: Line) -> bool:
