@@ -1,0 +1,43 @@
+"""Programs give the clusters methods of their own, and change their limits."""
+
+from unittest.mock import Mock
+
+import pytest
+
+from raft_threads import NotLeader
+from raft_threads.learn.clusters.local_cluster import LocalCluster
+from raft_threads.learn.simulation.cluster import SimulatedCluster
+
+
+@pytest.mark.parametrize("kind", [SimulatedCluster, LocalCluster])
+def test_a_cluster_does_not_call_a_programs_own_methods_that_have_obvious_names(kind):
+    class Mine(kind):
+        find_leader = ask_leader = leadership = check_known = check_running = Mock(side_effect=AssertionError)
+
+    with Mine() as cluster:
+        cluster.elect("n1")
+        cluster.restart("n3")
+        cluster.put("x", "1")
+        cluster.wait_until_applied_everywhere()
+        assert cluster.read("x") == "1"
+        assert cluster.wait_for_leader() in cluster.members()
+
+
+def test_a_program_can_limit_how_often_a_leader_is_asked(simulated, monkeypatch):
+    cluster = simulated()
+    leader = cluster.node(cluster.elect("n1"))
+    leader.transfer_leadership = Mock(side_effect=NotLeader(None))
+    monkeypatch.setattr("raft_threads.learn.clusters.cluster.ATTEMPTS", 3)
+    with pytest.raises(NotLeader):
+        cluster.transfer("n2")
+    assert leader.transfer_leadership.call_count == 3
+
+
+def test_the_functions_of_a_cluster_can_still_be_called_as_methods(simulated):
+    cluster = simulated()
+    cluster.elect("n1")
+    assert cluster.leadership().leaders() == ["n1"]
+    assert cluster.ask_leader(str.upper, may_repeat=True) == "N1"
+    for check in (cluster.check_known, cluster.check_running):
+        with pytest.raises(KeyError, match="there is no server 'n9'"):
+            check("n9")
