@@ -278,7 +278,7 @@ FORMER_CONTENTS = {
 }
 # Methods that have moved out of their class. Each is now a function whose first argument is the object.
 _FORMER_METHODS = {
-    "learn.clusters.cluster.Cluster.ask_leader": "cli.former_names._ask_leader",
+    "learn.clusters.cluster.Cluster.ask_leader": "learn.clusters.cluster.ask_leader",
     "learn.clusters.cluster.Cluster.check_known": "learn.clusters.cluster.check_known",
     "learn.clusters.cluster.Cluster.check_running": "learn.clusters.cluster.check_running",
     "learn.clusters.cluster.Cluster.leadership": "learn.clusters.leader_search.leadership_of",
@@ -356,11 +356,6 @@ def _resolve(name: str) -> Any:
 def _method_that_calls(function: str) -> Callable[..., Any]:
     """Return a method that loads `function` only when it is called: that function's module imports the class."""
     return lambda self, *arguments, **named: _resolve(function)(self, *arguments, **named)
-
-
-def _ask_leader(cluster: Any, ask: Any, may_repeat: bool = False, timeout: Optional[float] = None) -> Any:
-    attempts = _resolve("learn.clusters.cluster.ATTEMPTS")
-    return _resolve("learn.clusters.leader_search.ask_leader")(cluster, ask, attempts, may_repeat, timeout)
 
 
 def _of_each_connection(field: str) -> property:

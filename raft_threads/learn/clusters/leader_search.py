@@ -1,4 +1,4 @@
-"""How a scenario finds the leader, and when it may ask the next one (§8).
+"""How a scenario finds the leader (§8).
 
 These are functions, because a program's subclass of a cluster may have its own methods with such names.
 """
@@ -9,7 +9,7 @@ from contextlib import suppress
 from typing import Any, Callable, Optional, Protocol, TypeVar
 
 from raft_threads.learn.clusters.leadership import Leadership
-from raft_threads.server.network.client_messages import NotExecuted, NotLeader, OutcomeUnknown, ServerStatus
+from raft_threads.server.network.client_messages import NotExecuted, OutcomeUnknown, ServerStatus
 from raft_threads.server.node import Node
 from raft_threads.timing import Timing
 
@@ -91,31 +91,7 @@ def wait_for_choice(
     return str(leader)
 
 
-def ask_leader(
-    cluster: Searchable,
-    ask: Callable[[str], T],
-    attempts: int,
-    may_repeat: bool = False,
-    timeout: Optional[float] = None,
-) -> T:
-    """Return what `ask` gets from the leader. If that was deposed, it has done nothing, so ask the next leader.
-
-    With `may_repeat`, the request does no harm twice. Then also ask the next leader if this one gave no result.
-    If a minority has a leader to fall back on, wait for that of a majority only for `timeout` seconds.
-    """
-    for _ in range(attempts - 1):
-        leader = _leader_to_ask(cluster, timeout)
-        try:
-            return ask(leader)
-        except NotLeader:
-            continue
-        except (NotExecuted, OutcomeUnknown):
-            if not may_repeat or leadership_of(cluster).leader_of_majority() in (None, leader):
-                raise
-    return ask(find_leader(cluster))
-
-
-def _leader_to_ask(cluster: Searchable, timeout: Optional[float]) -> str:
+def leader_to_ask(cluster: Searchable, timeout: Optional[float]) -> str:
     """Return the leader. `timeout` limits only the wait for a better one: without any, wait for an election."""
     if leadership_of(cluster).leader_of_newest_term(cluster.servers) is None:
         return find_leader(cluster)

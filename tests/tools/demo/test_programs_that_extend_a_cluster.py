@@ -32,6 +32,11 @@ def test_a_program_can_limit_how_often_a_leader_is_asked(simulated, monkeypatch)
         cluster.transfer("n2")
     assert leader.transfer_leadership.call_count == 3
 
+    cluster.execute = Mock(side_effect=NotLeader(None))
+    with pytest.raises(NotLeader):
+        cluster.get("x")
+    assert cluster.execute.call_count == 3
+
 
 def test_the_functions_of_a_cluster_can_still_be_called_as_methods(simulated):
     cluster = simulated()
