@@ -9,7 +9,8 @@ import sys
 import pytest
 
 from raft_threads.learn.clusters.free_ports import free_ports
-from raft_threads.learn.exercises.threads import command
+from raft_threads.learn.exercises.threads import command, optional_parts
+from raft_threads.learn.exercises.threads.lone_server import Habits, habits_of
 
 
 @pytest.fixture
@@ -22,7 +23,9 @@ def solve(server, say, *edit):
     """Our methods come after the empty ones, and so replace them."""
     solution = say("run_demo.py exercise solution threads").out
     text = server.read_text(encoding="utf-8").replace("    def save(", f"{solution}\n    def save(")
-    server.write_text(text.replace(*edit or ("", "")), encoding="utf-8")
+    old, new = edit or ("", "")
+    assert old in text
+    server.write_text(text.replace(old, new), encoding="utf-8")
 
 
 def test_a_new_file_has_five_empty_methods_and_is_never_overwritten(server, say):
@@ -37,12 +40,78 @@ def test_our_solution_is_green(server, say, monkeypatch):
     solve(server, say)
     code, out, _ = say("run_demo.py", "exercise", "check", server.parent)
     assert code == 0 and "All green" in out
+    assert "Optional" not in out and "not checked" not in out
 
 
 def test_a_mistake_is_shown_with_its_rule(server, say):
     solve(server, say, "while self.state.commit_index", "if self.state.commit_index")
     code, out, _ = say("run_demo.py", "exercise", "check", server.parent)
     assert code == 1 and "T5, wait in a loop" in out and "simulate --server" in out
+
+
+RESTARTS = "if election.restarts_election_timer(reply, request_term=fields[0]):"
+HAS_ENTRIES = "replication.has_entries_for(self.state, peer), TIMING"
+IDLES = f"self.changed.wait_for(lambda: {HAS_ENTRIES}.heartbeat_interval)"
+
+
+@pytest.mark.parametrize(
+    ("restarts", "question"),
+    [
+        ("if True:", "restart the timer for a request that it rejects?"),
+        ('if kind == "AppendEntries" and reply.term == fields[0]:', "restart the timer when it grants a vote?"),
+    ],
+)
+def test_a_timer_that_restarts_for_the_wrong_requests_is_not_green(server, say, monkeypatch, restarts, question):
+    monkeypatch.setattr(command, "SEEDS", range(1))
+    solve(server, say, RESTARTS, restarts)
+    code, out, _ = say("run_demo.py", "exercise", "check", server.parent)
+    assert code == 1 and question in " ".join(out.split()) and "rule F2.Followers.2" in out
+
+
+def test_a_green_answer_is_told_what_it_leaves_out(server, say, monkeypatch):
+    monkeypatch.setattr(command, "SEEDS", range(1))
+    solve(server, say, HAS_ENTRIES, "False, TIMING")
+    code, out, _ = say("run_demo.py", "exercise", "check", server.parent)
+    assert code == 0 and "missing from yours: sending new entries without waiting for the next heartbeat.\n" in out
+
+
+SHORTCUTS = [
+    (optional_parts.NEW_TIMEOUTS, "TIMING, random.random())", "TIMING, random.Random(self.state.id).random())"),
+    (optional_parts.ASKING_ONCE, "election.awaits_vote_of(self.state, peer))", "self.state.role is Role.CANDIDATE)"),
+    (optional_parts.ENTRIES_AT_ONCE, HAS_ENTRIES, "False, TIMING"),
+    (optional_parts.STEADY_HEARTBEATS, IDLES, "self.changed.wait(TIMING.heartbeat_interval)"),
+    (optional_parts.STEADY_HEARTBEATS, IDLES, IDLES.replace("TIMING", "2 * TIMING")),
+    (optional_parts.TIMER_RUNS_ON, RESTARTS, "if reply.term == fields[0]:"),
+    (optional_parts.GIVING_UP_AT_ONCE, " and self.state.current_term == entry.term:", ":"),
+]
+
+
+@pytest.mark.parametrize(("part", "old", "new"), SHORTCUTS, ids=[part for part, _, _ in SHORTCUTS])
+def test_each_optional_part_is_named_in_the_stub_and_missed_on_its_own(server, say, part, old, new):
+    assert f"# Optional: {part}\n" in server.read_text(encoding="utf-8")
+    solve(server, say, old, new)
+    assert habits_of(str(server)) == Habits(mistake="", missing=[part])
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        ("Timing()", "Timing(1.5, 3.0, 0.5)"),
+        ("self.changed.wait_for(lambda: self.timer_restarted, timeout)", "self.changed.wait_for(bool, timeout)"),
+        ("self.save()  # also wakes", "self.changed.notify_all()  # also wakes"),
+    ],
+    ids=["slow timing", "it looks at the timer only when that runs out", "it saves later"],
+)
+def test_another_right_answer_lacks_nothing(server, say, old, new):
+    solve(server, say, old, new)
+    assert habits_of(str(server)) == Habits(mistake="", missing=[])
+
+
+def test_a_file_with_other_names_stays_green_and_is_told_what_was_not_checked(server, say, monkeypatch):
+    monkeypatch.setattr(command, "SEEDS", range(1))
+    solve(server, say, "call(peer", "send(peer")
+    code, out, _ = say("run_demo.py", "exercise", "check", server.parent)
+    assert code == 0 and "The election timer and the optional parts were not checked." in out
 
 
 @pytest.mark.soak

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Optional
 
 from raft_threads.cli.hints import hint, page
+from raft_threads.cli.paragraphs import wrapped
 from raft_threads.learn.exercises.exercise import (
     NOTE,
     PROJECT,
@@ -18,16 +19,26 @@ from raft_threads.learn.exercises.exercise import (
     functions_of,
     missing_in,
 )
+from raft_threads.learn.exercises.threads import optional_parts
 from raft_threads.learn.rules.book.threads import CHAPTER, FIRST_SERVER
+from raft_threads.learn.rules.optional_parts import leaves_out
 from raft_threads.server.system.platforms import to_type
 
 THREADS, NAME, SEEDS = "threads", "server.py", range(32)
 SAYS = "write the threads of a server, with a lock and a condition, in an hour"
+TIMER_RULE = "F2.Followers.2"
+NOT_ALONE = (
+    "The election timer and the optional parts were not checked. For that, we run one server alone, and need `TIMING`, "
+    "`call` and `answer` to work as they do in first_server.py."
+)
 INTRODUCTION = '''\
 """A Raft server whose threads are yours to write: the five methods that raise NotImplementedError.
 
 The paper's rules are provided. Each is a plain function of `self.state` that never waits, and the docstrings name
 those that you need. `self.changed` is the server's one lock, and its condition. `save` and `call` are ready to use.
+
+`save` writes the state to disk, and then notifies all threads. The docstrings say where ours calls it. You may save
+later, and only notify there, as long as the disk has each change before another server relies on it.
 """
 '''
 DOCSTRINGS = {
@@ -52,7 +63,8 @@ is due as soon as `replication.has_entries_for(self.state, peer)`, or else after
 
 If `kind` is "RequestVote", the reply is `election.handle_request_vote(self.state, RequestVote(*fields))`.
 Otherwise it is `replication.handle_append_entries(self.state, AppendEntries(*fields))`. Restart the election
-timer if `election.restarts_election_timer(reply, request_term=fields[0])`. Call `self.save()` before you return.""",
+timer only if `election.restarts_election_timer(reply, request_term=fields[0])`. Call `self.save()` before you
+return.""",
     "put": """Replicate `command`, and return True once it is committed (§5.3). Several threads may call this at once.
 
 Return False if this server is not the leader. Otherwise make an `entry` with
@@ -88,7 +100,8 @@ def blank() -> str:
     lines, methods = text.splitlines(keepends=True), functions_in(text)
     for name, docstring in reversed(DOCSTRINGS.items()):
         method = methods[f"Server.{name}"]
-        body = f'"""{docstring}\n"""\nraise NotImplementedError("{TO_BE_WRITTEN}{name}")\n'
+        optional = "".join(f"# Optional: {part}\n" for part in optional_parts.BY_METHOD.get(name, ()))
+        body = f'"""{docstring}\n"""\n{optional}raise NotImplementedError("{TO_BE_WRITTEN}{name}")\n'
         signature = lines[method.lineno - 1].partition("  #")[0].rstrip()
         lines[method.lineno - 1 : method.end_lineno] = [f"{signature}\n", textwrap.indent(body, " " * 8)]
     lines[: ast.parse(text).body[0].end_lineno] = [INTRODUCTION]
@@ -121,7 +134,8 @@ def print_places(path: Path, names: list[str]) -> None:
 
 def check(path: Path) -> bool:
     """Simulate the file; return whether all of it is written and right."""
-    from raft_threads.learn.simulation.one_file.command import first_failure, tell_of_failure  # slow to load
+    from raft_threads.learn.exercises.threads.lone_server import habits_of  # slow to load
+    from raft_threads.learn.simulation.one_file.command import first_failure, tell_of_failure
     from raft_threads.learn.simulation.one_file.records import CannotSimulate
 
     methods = functions_of(path)
@@ -133,6 +147,7 @@ def check(path: Path) -> bool:
     print(f"Simulating {path} with {len(SEEDS)} seeds.", flush=True)
     try:
         seed, report = first_failure(path, SEEDS)
+        habits = None if report.caption else habits_of(str(path))
     except CannotSimulate as error:
         raise ExerciseError(str(error)) from error
     except BdbQuit as error:
@@ -140,7 +155,15 @@ def check(path: Path) -> bool:
     if report.caption:
         tell_of_failure(path, seed, report, None, repeat=True)
         return False
-    print(f"All green: {report.commands} calls of put returned True. Now run your file as three real processes,")
-    print("which keep their files in a temporary folder:")
+    if habits is not None and habits.mistake:
+        print("\n".join(wrapped(f"All seeds passed, but the election timer is wrong. {habits.mistake}", first="")))
+        print(f"   {hint('rule', TIMER_RULE)}")
+        return False
+    print(f"All green: {report.commands} calls of put returned True.")
+    if habits is None:
+        print("\n".join(wrapped(NOT_ALONE, first="")))
+    elif habits.missing:
+        print(leaves_out(habits.missing))
+    print("Now run your file as three real processes, which keep their files in a temporary folder:")
     print(f"   {to_type(['python3', str(path)])}\nCompare with ours:\n   {hint('exercise', 'solution', THREADS)}")
     return True

@@ -42,15 +42,7 @@ class Run(Cluster):
                 nowhere = stack.enter_context(open(os.devnull, "w", encoding="utf-8"))
                 self.hidden_streams = {"stdout": nowhere, "stderr": nowhere}
             try:
-                self.begin()
-                faults = [self.lose_follower, self.crash, self.lose_leader, self._crash_a_voter, self.pause_network]
-                holds = [partial(self.hold_back, of_leader) for of_leader in (True, False)]
-                for part in (holds[0], faults[self.seed % len(faults)], holds[1]):
-                    part()
-                    self.recover()
-                if self.seed % 4 == 2:
-                    late_timeouts.provoke(self)
-                self.end()
+                self.play_parts()
             except Found as found:
                 return found.args[0]  # type: ignore[no-any-return]
             except Deadlock:
@@ -59,12 +51,28 @@ class Run(Cluster):
             raise self.scheduler.failure
         return None
 
-    def begin(self) -> None:
-        """Start the servers. In some seeds, hold up their messages until two are candidates in the same term."""
+    def play_parts(self) -> None:
+        """Give the servers this seed's faults, and let them recover after each."""
+        self.begin()
+        faults = [self.lose_follower, self.crash, self.lose_leader, self._crash_a_voter, self.pause_network]
+        holds = [partial(self.hold_back, of_leader) for of_leader in (True, False)]
+        for part in (holds[0], faults[self.seed % len(faults)], holds[1]):
+            part()
+            self.recover()
+        if self.seed % 4 == 2:
+            late_timeouts.provoke(self)
+        self.end()
+
+    def name_the_servers(self) -> None:
+        """Execute the file once without making a server, to read its PORTS."""
         self.scheduler.describe = self.describe
         self.start("the file", self.read_ports)
         self.wait_for_start()
         self.scheduler.kill(self.running.pop("the file"))
+
+    def begin(self) -> None:
+        """Start the servers. In some seeds, hold up their messages until two are candidates in the same term."""
+        self.name_the_servers()
         self.be_calm(True)
         for name in self.servers:
             self.start(name)

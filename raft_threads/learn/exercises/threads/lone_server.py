@@ -1,0 +1,177 @@
+"""Runs one of the learner's servers in virtual time, and plays its peers, to see when it sends and when it times out.
+
+A cluster hides such mistakes, because they only make it slower. We replace the file's `call`, and call its `answer`.
+"""
+
+from __future__ import annotations
+
+from typing import Any, Callable, NamedTuple, Optional
+
+from raft_threads.learn.exercises.threads import optional_parts
+from raft_threads.learn.simulation.one_file.explain import Mistake
+from raft_threads.learn.simulation.one_file.imports import Program
+from raft_threads.learn.simulation.one_file.records import CannotSimulate, ServerThread
+from raft_threads.learn.simulation.one_file.run import Run
+from raft_threads.learn.simulation.one_file.threads import thread_failed
+from raft_threads.learn.simulation.policies import MILLISECOND
+from raft_threads.learn.simulation.scheduler import SECOND
+from raft_threads.messages import AppendEntries, AppendEntriesReply, RequestVote, RequestVoteReply
+from raft_threads.state import Role
+
+# How many election timeouts and heartbeats we measure.
+TIMEOUTS, HEARTBEATS = 8, 20
+# Times that differ by less than this are the same (seconds). Disks and messages take a few milliseconds.
+JITTER = 0.005
+RESTARTS_FOR_ANY = (
+    "A candidate of an old term keeps asking for a vote. Your server denies it, but never times out, so that candidate "
+    "delays every election. Does `answer` restart the timer for a request that it rejects?"
+)
+RESTARTS_FOR_NO_VOTE = (
+    "Your server starts an election right after it has granted a vote, and so deposes the candidate that it has voted "
+    "for. Does `answer` restart the timer when it grants a vote?"
+)
+
+
+class Habits(NamedTuple):
+    """How a server breaks the rule for its election timer, if it does, and the optional parts that it lacks."""
+
+    mistake: str
+    missing: list[str]
+
+
+def habits_of(path: str) -> Optional[Habits]:
+    """Return the habits of the server in this file, or None if it doesn't run with our peers."""
+    run = LoneServer(Program(path))
+    try:
+        has_failed = run.play() is not None
+    except CannotSimulate:
+        return None
+    return None if has_failed else Habits(run.mistake, run.missing)
+
+
+class LoneServer(Run):
+    """One server whose peers deny all votes at first, then follow it, and finally depose it."""
+
+    def __init__(self, program: Program) -> None:
+        super().__init__(program, seed=0)
+        self.mistake = ""
+        self.missing: list[str] = []
+        self._server: Any = None
+        self._peers_vote = False
+        self._peers_term = 0
+        # What the server has sent to its last peer, and when (seconds).
+        self._sent: list[tuple[float, Any]] = []
+        self._shortest_timeout = self._heartbeat_interval = 0.0
+
+    def play_parts(self) -> None:
+        """Take the server through its roles."""
+        self.name_the_servers()
+        self.be_calm(True)
+        self.start(self.servers[0], self._make_server)
+        self.wait_for_start()
+        self._watch_a_candidate()
+        self._watch_a_voter()
+        self._watch_a_leader()
+        self._watch_a_deposed_leader()
+
+    def _make_server(self, module: Any) -> None:
+        module.call = self._reply_of
+        self._heartbeat_interval = module.TIMING.heartbeat_interval
+        self.timeout = module.TIMING.election_timeout_max
+        self._server = module.Server(self.servers[0])
+
+    def _reply_of(self, peer: str, request: Any) -> Any:
+        if peer == self.servers[-1]:
+            self._sent.append((self.scheduler.now_ns / SECOND, request))
+        self.scheduler.park("a peer", MILLISECOND)
+        term = max(request.term, self._peers_term)
+        if isinstance(request, RequestVote):
+            return RequestVoteReply(term, self._peers_vote and term == request.term)
+        return AppendEntriesReply(term, term == request.term)
+
+    # The roles
+
+    def _watch_a_candidate(self) -> None:
+        self._expect(lambda: len({request.term for _, request in self._sent}) > TIMEOUTS, 10 * TIMEOUTS * self.timeout)
+        first_request = {request.term: when for when, request in reversed(self._sent)}
+        starts = sorted(first_request.values())
+        timeouts = [later - earlier for earlier, later in zip(starts, starts[1:])]
+        self._shortest_timeout = min(timeouts)
+        self.timeout = max(self.timeout, *timeouts)
+        self._note(optional_parts.NEW_TIMEOUTS, max(timeouts) - min(timeouts) > JITTER)
+        self._note(optional_parts.ASKING_ONCE, len(self._sent) == len(first_request))
+
+    def _watch_a_voter(self) -> None:
+        """Its log is still empty, so it grants its vote to any candidate of a newer term."""
+        if not self._times_out_despite(lambda: 0):
+            self.mistake = RESTARTS_FOR_ANY
+        elif self._times_out_despite(self._newer_term):
+            self.mistake = RESTARTS_FOR_NO_VOTE
+
+    def _watch_a_leader(self) -> None:
+        interval = self._heartbeat_interval
+        self._peers_vote = True
+        self._expect(lambda: self._server.state.role is Role.LEADER, 4 * self.timeout)
+        self._pause(2 * interval)
+        self._sent.clear()
+        self._pause(HEARTBEATS * interval)
+        is_steady = 0.7 * HEARTBEATS < len(self._sent) < 1.3 * HEARTBEATS
+
+        self._sent.clear()
+        end_ns = self.scheduler.now_ns + self.timeout * SECOND
+        while not self._sent and self.scheduler.now_ns < end_ns:  # until the next heartbeat has just left
+            self._pause(0.001)
+        self._in_a_thread(lambda: self._server.put("x=1"))
+        self._pause(interval / 2)
+        has_entries = any(isinstance(request, AppendEntries) and request.entries for _, request in self._sent)
+        self._note(optional_parts.ENTRIES_AT_ONCE, has_entries)
+        self._note(optional_parts.STEADY_HEARTBEATS, is_steady)
+
+    def _watch_a_deposed_leader(self) -> None:
+        """Its log has entries by now, so it denies its vote to our candidates, whose logs are empty."""
+        self._pause(2 * self._heartbeat_interval)
+        self._peers_vote = False
+        self._peers_term = self._newer_term()
+        put = self._in_a_thread(lambda: self._server.put("x=2"))
+        self._expect(lambda: self._server.state.role is not Role.LEADER, self.timeout)
+        self._pause(self.timeout)
+        has_returned = put.task.done
+        self._note(optional_parts.TIMER_RUNS_ON, self._times_out_despite(self._newer_term))
+        self._note(optional_parts.GIVING_UP_AT_ONCE, has_returned)
+
+    # What they share
+
+    def _times_out_despite(self, term_of_request: Callable[[], int]) -> bool:
+        """Ask for a vote ten times per election timeout. Return whether the server starts an election all the same."""
+        end_ns = self.scheduler.now_ns + 5 * self.timeout * SECOND
+        for _ in range(2):  # a timeout may already be on its way
+            self._starts_an_election_after(term_of_request())
+        while self.scheduler.now_ns < end_ns:
+            if self._starts_an_election_after(term_of_request()):
+                return True
+        return False
+
+    def _starts_an_election_after(self, term: int) -> bool:
+        expected_term = max(term, self._server.state.current_term)
+        fields = list(RequestVote(term, self.servers[-1], last_log_index=0, last_log_term=0))
+        self._in_a_thread(lambda: self._server.answer("RequestVote", fields))
+        self._pause(self._shortest_timeout / 10)
+        return bool(self._server.state.current_term > expected_term)
+
+    def _newer_term(self) -> int:
+        return int(self._server.state.current_term) + 1
+
+    def _in_a_thread(self, run: Callable[[], Any]) -> ServerThread:
+        return self.spawn(self.running[self.servers[0]], "caller", run, thread_failed)
+
+    def _pause(self, seconds: float) -> None:
+        self.scheduler.park("the cluster", max(1, round(seconds * 1000)) * MILLISECOND)
+
+    def _expect(self, holds: Callable[[], Any], seconds: float) -> None:
+        """End the run unless `holds()` in time. The cluster worked, so the file doesn't use `call` as we assume."""
+        if not self.run_until(holds, seconds, puts=False):
+            self.fail(Mistake("The server does not work with our peers."))
+
+    def _note(self, part: str, has_it: bool) -> None:
+        if not has_it:
+            self.missing.append(part)
