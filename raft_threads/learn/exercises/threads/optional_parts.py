@@ -3,9 +3,9 @@
 NEW_TIMEOUTS = "drawing a new timeout for each election (§5.2)"
 ASKING_ONCE = "not asking a peer again once it has answered"
 ENTRIES_AT_ONCE = "sending new entries without waiting for the next heartbeat"
-STEADY_HEARTBEATS = "sending one heartbeat per TIMING.heartbeat_interval"
+STEADY_HEARTBEATS = "sending heartbeats neither faster nor slower than TIMING.heartbeat_interval"
 TIMER_RUNS_ON = "not restarting the timer for a candidate of a newer term that is denied the vote"
-GIVING_UP_AT_ONCE = "returning from put as soon as the term changes"
+GIVING_UP_AT_ONCE = "returning False as soon as the term changes, and not some time later"
 
 BY_METHOD = {
     "run_elections": [NEW_TIMEOUTS],
