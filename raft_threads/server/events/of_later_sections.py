@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 from raft_threads.configuration import Configuration
 from raft_threads.log import SnapshotMetadata
 from raft_threads.server.events import entry_text
-from raft_threads.server.events.event import Event, Words
+from raft_threads.server.events.event import Event, StateSummary, Words
 from raft_threads.server.events.sentences import configuration_text, listed, range_text
 from raft_threads.state import Role
 
@@ -69,14 +69,21 @@ class MembershipChangeGivenUp(Event):
         return Words(sentence, f"gives up: {self.reason}", why, "S6.9", size=2, mark="refusal")
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, init=False)
 class RequestVoteDisregarded(Event):
     """The server ignored a RequestVote of `candidate`, usually because it hears from a leader (§6)."""
 
     candidate: str
     term: int
-    # Whether the candidate's log ends before this server was added (`membership.py`). Traces don't record it.
-    was_added_later: bool = field(default=False, compare=False)
+    # Whether the candidate's log ends before this server was added (`membership.py`). Only the words need that. It is
+    # not a field, because traces and programs' subclasses rely on the fields.
+    was_added_later = False
+
+    def __init__(
+        self, server: str, when: float, state: StateSummary, candidate: str, term: int, was_added_later: bool = False
+    ) -> None:
+        fields = {"server": server, "when": when, "state": state, "candidate": candidate, "term": term}
+        vars(self).update(fields, was_added_later=was_added_later)  # a frozen dataclass rejects assignments
 
     def words(self) -> Words:
         sentence = f"ignores {self.candidate}'s request for a vote in term {self.term}"
