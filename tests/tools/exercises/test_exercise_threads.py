@@ -55,17 +55,25 @@ IDLES = f"self.changed.wait_for(lambda: {HAS_ENTRIES}.heartbeat_interval)"
 
 
 @pytest.mark.parametrize(
-    ("restarts", "question"),
+    ("restarts", "seen"),
     [
-        ("if True:", "restart the timer for a request that it rejects?"),
-        ('if kind == "AppendEntries" and reply.term == fields[0]:', "restart the timer when it grants a vote?"),
+        ("if True:", "never times out while a candidate of an old term"),
+        ('if kind != "RequestVote" or reply.vote_granted:', "never times out while a leader of an old term"),
+        ('if kind == "AppendEntries" and reply.term == fields[0]:', "to which it granted its vote"),
+        ("if reply[1]:", "failed the consistency check"),
     ],
 )
-def test_a_timer_that_restarts_for_the_wrong_requests_is_not_green(server, say, monkeypatch, restarts, question):
+def test_a_timer_that_restarts_for_the_wrong_requests_is_not_green(server, say, monkeypatch, restarts, seen):
     monkeypatch.setattr(command, "SEEDS", range(1))
     solve(server, say, RESTARTS, restarts)
     code, out, _ = say("run_demo.py", "exercise", "check", server.parent)
-    assert code == 1 and question in " ".join(out.split()) and "rule F2.Followers.2" in out
+    assert code == 1 and seen in " ".join(out.split()) and "rule F2.Followers.2" in out
+
+
+def test_a_timeout_that_begins_again_at_each_notification_is_not_blamed_on_answer_alone(server, say):
+    waits = "while not self.timer_restarted and self.changed.wait(timeout): pass"
+    solve(server, say, "self.changed.wait_for(lambda: self.timer_restarted, timeout)", waits)
+    assert "does `run_elections` begin a new timeout whenever it is notified?" in habits_of(str(server)).mistake
 
 
 def test_a_green_answer_is_told_what_it_leaves_out(server, say, monkeypatch):
@@ -97,10 +105,18 @@ def test_each_optional_part_is_named_in_the_stub_and_missed_on_its_own(server, s
     ("old", "new"),
     [
         ("Timing()", "Timing(1.5, 3.0, 0.5)"),
+        ("Timing()", "Timing(0.150, 0.155, 0.05)"),
+        ("Timing()", "Timing(0.012, 0.024, 0.006)"),
         ("self.changed.wait_for(lambda: self.timer_restarted, timeout)", "self.changed.wait_for(bool, timeout)"),
         ("self.save()  # also wakes", "self.changed.notify_all()  # also wakes"),
     ],
-    ids=["slow timing", "it looks at the timer only when that runs out", "it saves later"],
+    ids=[
+        "slow",
+        "narrow (Fig. 16)",
+        "fast (Fig. 16)",
+        "it looks at the timer only when that runs out",
+        "it saves later",
+    ],
 )
 def test_another_right_answer_lacks_nothing(server, say, old, new):
     solve(server, say, old, new)

@@ -15,21 +15,59 @@ from raft_threads.learn.simulation.one_file.run import Run
 from raft_threads.learn.simulation.one_file.threads import thread_failed
 from raft_threads.learn.simulation.policies import MILLISECOND
 from raft_threads.learn.simulation.scheduler import SECOND
-from raft_threads.messages import AppendEntries, AppendEntriesReply, RequestVote, RequestVoteReply
+from raft_threads.messages import AppendEntries, AppendEntriesReply, Request, RequestVote, RequestVoteReply
 from raft_threads.state import Role
+from raft_threads.timing import Timing
 
 # How many election timeouts and heartbeats we measure.
 TIMEOUTS, HEARTBEATS = 8, 20
-# Times that differ by less than this are the same (seconds). Disks and messages take a few milliseconds.
-JITTER = 0.005
-RESTARTS_FOR_ANY = (
-    "A candidate of an old term keeps asking for a vote. Your server denies it, but never times out, so that candidate "
-    "delays every election. Does `answer` restart the timer for a request that it rejects?"
+
+
+class TimerRule(NamedTuple):
+    """A kind of request, made from its sender and a newer term; whether it `restarts` the timer; and the mistake."""
+
+    request: Callable[[str, int], Request]
+    restarts: bool
+    mistake: str
+
+
+def _vote_request(candidate: str, term: int) -> RequestVote:
+    return RequestVote(term, candidate, last_log_index=0, last_log_term=0)
+
+
+def _heartbeat(leader: str, term: int) -> AppendEntries:
+    return AppendEntries(term, leader, prev_log_index=1, prev_log_term=term, entries=(), leader_commit=0)
+
+
+_RESTARTS = (
+    "Does `answer` restart the timer for such a request? Or does `run_elections` begin a new timeout whenever it is "
+    "notified?"
 )
-RESTARTS_FOR_NO_VOTE = (
-    "Your server starts an election right after it has granted a vote, and so deposes the candidate that it has voted "
-    "for. Does `answer` restart the timer when it grants a vote?"
-)
+_RUNS_ON = "Does `answer` restart the timer for such a request, and does `run_elections` notice that?"
+# For a server with an empty log (Fig. 2, "Followers").
+TIMER_RULES = [
+    TimerRule(
+        lambda candidate, _: _vote_request(candidate, term=0),
+        restarts=False,
+        mistake=f"Your server never times out while a candidate of an old term keeps asking for its vote. {_RESTARTS}",
+    ),
+    TimerRule(
+        lambda leader, _: _heartbeat(leader, term=0),
+        restarts=False,
+        mistake=f"Your server never times out while a leader of an old term keeps sending heartbeats. {_RESTARTS}",
+    ),
+    TimerRule(
+        _vote_request,
+        restarts=True,
+        mistake=f"Your server starts an election right after a RequestVote to which it granted its vote. {_RUNS_ON}",
+    ),
+    TimerRule(
+        _heartbeat,
+        restarts=True,
+        mistake="Your server starts an election right after an AppendEntries from the current leader. That request "
+        f"failed the consistency check, but it still shows that the leader is alive. {_RUNS_ON}",
+    ),
+]
 
 
 class Habits(NamedTuple):
@@ -61,23 +99,25 @@ class LoneServer(Run):
         self._peers_term = 0
         # What the server has sent to its last peer, and when (seconds).
         self._sent: list[tuple[float, Any]] = []
-        self._shortest_timeout = self._heartbeat_interval = 0.0
+        self._timing = Timing()
+        self._shortest_timeout = 0.0
 
     def play_parts(self) -> None:
         """Take the server through its roles."""
         self.name_the_servers()
         self.be_calm(True)
+        self.fsync_ms[self.servers[0]] = 0  # the disk would blur the times that we measure
         self.start(self.servers[0], self._make_server)
         self.wait_for_start()
         self._watch_a_candidate()
-        self._watch_a_voter()
+        self._watch_a_follower()
         self._watch_a_leader()
         self._watch_a_deposed_leader()
 
     def _make_server(self, module: Any) -> None:
         module.call = self._reply_of
-        self._heartbeat_interval = module.TIMING.heartbeat_interval
-        self.timeout = module.TIMING.election_timeout_max
+        self._timing = module.TIMING
+        self.timeout = self._timing.election_timeout_max
         self._server = module.Server(self.servers[0])
 
     def _reply_of(self, peer: str, request: Any) -> Any:
@@ -98,18 +138,19 @@ class LoneServer(Run):
         timeouts = [later - earlier for earlier, later in zip(starts, starts[1:])]
         self._shortest_timeout = min(timeouts)
         self.timeout = max(self.timeout, *timeouts)
-        self._note(optional_parts.NEW_TIMEOUTS, max(timeouts) - min(timeouts) > JITTER)
+        widest = self._timing.election_timeout_max - self._timing.election_timeout_min
+        self._note(optional_parts.NEW_TIMEOUTS, max(timeouts) - min(timeouts) >= widest / 10)
         self._note(optional_parts.ASKING_ONCE, len(self._sent) == len(first_request))
 
-    def _watch_a_voter(self) -> None:
-        """Its log is still empty, so it grants its vote to any candidate of a newer term."""
-        if not self._times_out_despite(lambda: 0):
-            self.mistake = RESTARTS_FOR_ANY
-        elif self._times_out_despite(self._newer_term):
-            self.mistake = RESTARTS_FOR_NO_VOTE
+    def _watch_a_follower(self) -> None:
+        for rule in TIMER_RULES:
+            restarts = not self._times_out_despite(rule.request)
+            if restarts != rule.restarts:
+                self.mistake = rule.mistake
+                return
 
     def _watch_a_leader(self) -> None:
-        interval = self._heartbeat_interval
+        interval = self._timing.heartbeat_interval
         self._peers_vote = True
         self._expect(lambda: self._server.state.role is Role.LEADER, 4 * self.timeout)
         self._pause(2 * interval)
@@ -129,32 +170,32 @@ class LoneServer(Run):
 
     def _watch_a_deposed_leader(self) -> None:
         """Its log has entries by now, so it denies its vote to our candidates, whose logs are empty."""
-        self._pause(2 * self._heartbeat_interval)
+        self._pause(2 * self._timing.heartbeat_interval)
         self._peers_vote = False
         self._peers_term = self._newer_term()
         put = self._in_a_thread(lambda: self._server.put("x=2"))
         self._expect(lambda: self._server.state.role is not Role.LEADER, self.timeout)
         self._pause(self.timeout)
         has_returned = put.task.done
-        self._note(optional_parts.TIMER_RUNS_ON, self._times_out_despite(self._newer_term))
+        self._note(optional_parts.TIMER_RUNS_ON, self._times_out_despite(_vote_request))
         self._note(optional_parts.GIVING_UP_AT_ONCE, has_returned)
 
     # What they share
 
-    def _times_out_despite(self, term_of_request: Callable[[], int]) -> bool:
-        """Ask for a vote ten times per election timeout. Return whether the server starts an election all the same."""
+    def _times_out_despite(self, make_request: Callable[[str, int], Request]) -> bool:
+        """Send ten requests per election timeout. Return whether the server starts an election all the same."""
         end_ns = self.scheduler.now_ns + 5 * self.timeout * SECOND
         for _ in range(2):  # a timeout may already be on its way
-            self._starts_an_election_after(term_of_request())
+            self._starts_an_election_after(make_request)
         while self.scheduler.now_ns < end_ns:
-            if self._starts_an_election_after(term_of_request()):
+            if self._starts_an_election_after(make_request):
                 return True
         return False
 
-    def _starts_an_election_after(self, term: int) -> bool:
-        expected_term = max(term, self._server.state.current_term)
-        fields = list(RequestVote(term, self.servers[-1], last_log_index=0, last_log_term=0))
-        self._in_a_thread(lambda: self._server.answer("RequestVote", fields))
+    def _starts_an_election_after(self, make_request: Callable[[str, int], Request]) -> bool:
+        request = make_request(self.servers[-1], self._newer_term())
+        expected_term = max(request.term, self._server.state.current_term)
+        self._in_a_thread(lambda: self._server.answer(type(request).__name__, list(request)))
         self._pause(self._shortest_timeout / 10)
         return bool(self._server.state.current_term > expected_term)
 
