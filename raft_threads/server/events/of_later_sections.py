@@ -82,8 +82,10 @@ class RequestVoteDisregarded(Event):
     def __init__(
         self, server: str, when: float, state: StateSummary, candidate: str, term: int, was_added_later: bool = False
     ) -> None:
-        fields = {"server": server, "when": when, "state": state, "candidate": candidate, "term": term}
-        vars(self).update(fields, was_added_later=was_added_later)  # a frozen dataclass rejects assignments
+        # A frozen dataclass rejects assignments.
+        vars(self).update(server=server, when=when, state=state, candidate=candidate, term=term)
+        if was_added_later:
+            vars(self).update(was_added_later=True)
 
     def words(self) -> Words:
         sentence = f"ignores {self.candidate}'s request for a vote in term {self.term}"
