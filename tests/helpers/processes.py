@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ctypes
 import os
 import signal
 import subprocess
@@ -47,10 +48,15 @@ def heed_ctrl_c() -> None:
 def send_when_it_waits(process: subprocess.Popen[Any], number: int) -> None:
     """Send a signal to a process once its main thread waits: for a key, a lock, an answer.
 
-    One that comes just before that thread waits is not handled until the wait is over, in CPython.
+    One that comes just before that thread waits is not handled until the wait is over, in CPython. The same goes for
+    one that another thread receives, which happens on a busy machine. So we send it to the main thread where we can.
     """
     wait_until(lambda: not main_thread_is_busy(process.pid), "its main thread does not wait for anything")
-    process.send_signal(number)
+    send_to_thread = getattr(ctypes.CDLL(None), "tgkill", None) if sys.platform == "linux" else None
+    if send_to_thread is None:
+        process.send_signal(number)
+    elif process.poll() is None:
+        send_to_thread(process.pid, process.pid, int(number))  # the main thread has the id of its process
 
 
 def wait_until(predicate: Callable[[], bool], otherwise: str) -> None:
