@@ -84,7 +84,7 @@ class RequestVoteDisregarded(Event):
     ) -> None:
         # A frozen dataclass rejects assignments.
         vars(self).update(server=server, when=when, state=state, candidate=candidate, term=term)
-        if was_added_later:
+        if was_added_later:  # otherwise `vars` holds only the fields, which programs pass on to constructors
             vars(self).update(was_added_later=True)
 
     def words(self) -> Words:

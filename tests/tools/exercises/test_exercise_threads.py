@@ -7,6 +7,7 @@ import subprocess
 import sys
 
 import pytest
+from one_file_servers import IDLES
 
 from raft_threads.learn.clusters.free_ports import free_ports
 from raft_threads.learn.exercises.threads import command, optional_parts
@@ -51,7 +52,6 @@ def test_a_mistake_is_shown_with_its_rule(server, say):
 
 RESTARTS = "if election.restarts_election_timer(reply, request_term=fields[0]):"
 HAS_ENTRIES = "replication.has_entries_for(self.state, peer), TIMING"
-IDLES = f"self.changed.wait_for(lambda: {HAS_ENTRIES}.heartbeat_interval)"
 
 
 @pytest.mark.parametrize(

@@ -63,8 +63,8 @@ is due as soon as `replication.has_entries_for(self.state, peer)`, or else after
 
 If `kind` is "RequestVote", the reply is `election.handle_request_vote(self.state, RequestVote(*fields))`.
 Otherwise it is `replication.handle_append_entries(self.state, AppendEntries(*fields))`. Restart the election
-timer only if `election.restarts_election_timer(reply, request_term=fields[0])`. Call `self.save()` before you
-return.""",
+timer if `election.restarts_election_timer(reply, request_term=fields[0])`, and for no other request. Call
+`self.save()` before you return.""",
     "put": """Replicate `command`, and return True once it is committed (§5.3). Several threads may call this at once.
 
 Return False if this server is not the leader. Otherwise make an `entry` with

@@ -36,6 +36,7 @@ def _vote_request(candidate: str, term: int) -> RequestVote:
 
 
 def _heartbeat(leader: str, term: int) -> AppendEntries:
+    """Return one that fails the consistency check of an empty log. It must restart the timer all the same."""
     return AppendEntries(term, leader, prev_log_index=1, prev_log_term=term, entries=(), leader_commit=0)
 
 
@@ -158,9 +159,10 @@ class LoneServer(Run):
         self._pause(HEARTBEATS * interval)
         is_steady = 0.7 * HEARTBEATS < len(self._sent) < 1.3 * HEARTBEATS
 
+        # Call `put` just after a heartbeat, so that the next one is far off. `run_until` looks too rarely for that.
         self._sent.clear()
         end_ns = self.scheduler.now_ns + self.timeout * SECOND
-        while not self._sent and self.scheduler.now_ns < end_ns:  # until the next heartbeat has just left
+        while not self._sent and self.scheduler.now_ns < end_ns:
             self._pause(0.001)
         self._in_a_thread(lambda: self._server.put("x=1"))
         self._pause(interval / 2)
