@@ -109,6 +109,21 @@ def test_a_refusal_speaks_of_a_newer_term_only_when_that_is_on_disk() -> None:
         assert bench.storage.writes == [(1, "n2"), (2, None)]
 
 
+@pytest.mark.parametrize("newer_term", [2, 3])
+def test_a_candidate_that_was_ignored_gets_no_vote_if_the_leader_is_deposed_before_it_replies(newer_term: int) -> None:
+    """Fig. 2: a vote restarts the election timer, so none may be granted on the side. The candidate asks again (§6)."""
+    with Bench() as bench:
+        bench.lead()
+        bench.begin_write(lambda: bench.node.submit(b"x"))
+        vote = Background(lambda: bench.transport.deliver("n2", RequestVote(3, "n2", 9, 2)))
+        bench.see(events.RequestVoteDisregarded)
+        bench.transport.answer = lambda peer, request: AppendEntriesReply(newer_term, False)
+        bench.see(events.SteppedDown)
+        bench.storage.gate.open()
+        assert vote.result() == RequestVoteReply(1, False)
+        assert bench.storage.writes[-1] == (newer_term, None)
+
+
 def test_entries_replaced_while_the_disk_was_busy_are_written_again() -> None:
     """§5.3: what the disk got first is not what the log holds."""
     with Bench() as bench:
