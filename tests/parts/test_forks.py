@@ -17,6 +17,7 @@ from raft_threads import Client
 from raft_threads.server.network import dialling
 from raft_threads.server.network.addresses import Address
 from raft_threads.server.storage.interface import StorageError
+from raft_threads.server.system.runtime import Runtime
 from raft_threads.state_machine import KeyValueStore
 
 pytestmark = [
@@ -183,3 +184,8 @@ with serving(sys.argv[1], machine) as (server, client):
     os.waitpid(child, 0)
 """
     assert run_code(program, str(tmp_path)).stdout.startswith("b'done'\nserver n1 runs in another process")
+
+
+def test_forked_children_draw_different_election_timeouts():
+    with child(Runtime().random.random) as first, child(Runtime().random.random) as second:
+        assert first != second

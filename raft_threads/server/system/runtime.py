@@ -1,7 +1,7 @@
 """A node's threads, clock and random numbers (§5.2, §5.6).
 
 `Node` does not import `threading`, `time` or `random`: it gets them in a Runtime. By default these are the standard
-library's modules. The simulator passes its own, so that a breakpoint stops the cluster's time.
+library's. The simulator passes its own, so that a breakpoint stops the cluster's time.
 """
 
 from __future__ import annotations
@@ -14,6 +14,13 @@ from bdb import BdbQuit
 from dataclasses import dataclass
 from typing import Any
 
+from raft_threads.server.system.platforms import in_each_child
+
+# Not the generator of the module `random`: a program that calls `random.seed(1)` would give each of its servers the
+# same election timeouts, and each of its clusters the same id. For the same reason, a forked child gets a new seed.
+_OUR_GENERATOR = random.Random()
+in_each_child(_OUR_GENERATOR.seed)
+
 
 @dataclass(frozen=True)
 class Runtime:
@@ -25,7 +32,7 @@ class Runtime:
 
     threading: Any = threading
     time: Any = time
-    random: Any = random
+    random: Any = _OUR_GENERATOR
 
 
 def python_is_ending(error: BaseException) -> bool:
