@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import queue
 import threading
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -49,6 +50,35 @@ class SharedTrace:
                 self._writer, self.failure = None, error
 
 
+class _BackgroundWriter:
+    """Writes to a file in a thread of its own. Servers report events with their lock held, and must not wait for it."""
+
+    def __init__(self, file: Writable) -> None:
+        self._file = file
+        self._texts: queue.SimpleQueue[Optional[str]] = queue.SimpleQueue()
+        self.failure: Optional[OSError] = None
+        self._thread = threading.Thread(target=self._write_all, name="demo/trace", daemon=True)
+        self._thread.start()
+
+    def write(self, text: str) -> None:
+        """Have `text` written. Raises OSError if an earlier text could not be written."""
+        if self.failure is not None:
+            raise self.failure
+        self._texts.put(text)
+
+    def finish(self) -> None:
+        """Wait until all texts are written, or one could not be."""
+        self._texts.put(None)
+        self._thread.join()
+
+    def _write_all(self) -> None:
+        try:
+            while (text := self._texts.get()) is not None:
+                self._file.write(text)
+        except OSError as error:
+            self.failure = error
+
+
 class Recording:
     """The files for --trace and --diagram."""
 
@@ -63,11 +93,14 @@ class Recording:
         self._file: io.TextIOBase = io.StringIO()
         if trace_path is not None:
             self._file = open(trace_path, "w+", encoding="ascii", newline="\n")
-        self.trace = SharedTrace(self._file, metadata)
+        self._writer = _BackgroundWriter(self._file)
+        self.trace = SharedTrace(self._writer, metadata)
 
     def finish(self) -> list[str]:
         """Draw the diagram and close the files, after all servers have stopped. Return lines to print."""
-        said = [] if self.trace.failure is None else [f"The trace is incomplete: {self.trace.failure.strerror}"]
+        self._writer.finish()
+        failure = self._writer.failure
+        said = [] if failure is None else [f"The trace is incomplete: {failure.strerror}"]
         try:
             with self._file:
                 if self._diagram_path is not None:

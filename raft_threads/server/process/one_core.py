@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import random
 import sys
-from contextlib import suppress
+import threading
 from typing import Optional
 
 from raft_threads.server.events.events import BecameLeader, Event, EventKinds, SteppedDown
@@ -40,8 +40,8 @@ class LeaderOnOneCore:
         chosen = {random.choice(list(self._cores))} if leads else self._cores
         if leads:
             self._may_change_policy = has_default_policy()
-        with suppress(OSError):  # no file descriptor is free; the server works on any core
-            for thread in os.listdir("/proc/self/task"):
-                use_cores(int(thread), chosen)
+        for thread in threading.enumerate():
+            if thread.native_id is not None:  # otherwise it is just starting
+                use_cores(thread.native_id, chosen)
                 if self._may_change_policy:
-                    take_long_turns(int(thread), leads)
+                    take_long_turns(thread.native_id, leads)

@@ -1,0 +1,81 @@
+"""docs/threads.md: no thread waits for the lock because another one waits for a file.
+
+`files_and_locks.py` watches all tests for that. Here are the cases that it needs a scene for, and its own test.
+"""
+
+import threading
+
+import files_and_locks
+import pytest
+from doubles import PATIENCE, Bench, Gate, agree, silent
+
+from raft_threads.learn.demo.tracing import Recording
+from raft_threads.messages import AppendEntriesReply, InstallSnapshot, InstallSnapshotReply
+from raft_threads.server.events import events
+from raft_threads.server.events.environment import Crashed
+from raft_threads.server.events.trace import Header, header_line, read_trace
+from raft_threads.server.process.one_core import LeaderOnOneCore, one_core_helps
+from raft_threads.server.storage.snapshot_files import SnapshotFile
+
+
+@pytest.mark.parametrize("is_answered", [True, False], ids=["installed", "unanswered"])
+def test_a_leader_serves_clients_and_can_be_deposed_while_it_closes_a_snapshot(monkeypatch, is_answered):
+    """§7: if a newer snapshot has replaced the file, closing it frees its blocks, which may take long."""
+    closing, close = Gate(), SnapshotFile.close
+
+    def close_slowly(file):
+        close(file)
+        if threading.current_thread().name == "n1/peer-n3":
+            closing.pass_through()
+
+    def n3_takes_only_a_snapshot(peer, request):
+        if isinstance(request, InstallSnapshot) and is_answered:
+            return InstallSnapshotReply(request.term)
+        return silent(peer, request) if peer == "n3" else agree(peer, request)
+
+    monkeypatch.setattr(SnapshotFile, "close", close_slowly)
+    closing.close()
+    with Bench(answer=n3_takes_only_a_snapshot) as bench:
+        bench.lead()
+        bench.node.take_snapshot(PATIENCE)
+        closing.wait_until_held()
+        assert files_and_locks.found == []
+        assert bench.node.propose(b"x", PATIENCE) == b"1"
+        bench.transport.answer = lambda peer, request: AppendEntriesReply(2, False)
+        bench.see(events.SteppedDown)
+        closing.open()
+    assert bench.node.failure is None
+    assert {request.term for _, request in bench.transport.sent()} == {1}
+
+
+def test_no_server_waits_for_the_file_of_the_demos_trace(tmp_path):
+    recording, disk = Recording(tmp_path / "trace", None, {"scenario": "story"}), Gate()
+    recording.trace.begin(["n1"])
+    write = recording._file.write
+    recording._file.write = lambda text: disk.pass_through() or write(text)
+    disk.close()
+    recording.trace.observe(Crashed(0.0, "n1"))
+    disk.wait_until_held()
+    disk.open()
+    assert recording.finish() == []
+    assert read_trace(tmp_path / "trace").records == [Crashed(0.0, "n1")]
+
+
+@pytest.mark.skipif(not one_core_helps(), reason="needs Linux, and a Python that runs one thread at a time")
+def test_a_leader_chooses_its_core_without_a_file():
+    with Bench(recorder=LeaderOnOneCore()) as bench, bench.node.monitor.lock:
+        bench.node.monitor.emitter.emit(events.SteppedDown, was=bench.node.state.role)
+    assert files_and_locks.found == []
+
+
+def test_the_tests_notice_a_file_that_our_code_uses_with_the_lock_held(cluster, tmp_path):
+    path = tmp_path / "file"
+    cluster.elect("n1")
+    storage = cluster.node("n1").monitor.storage
+    with Bench() as bench, bench.node.monitor.lock:
+        path.write_bytes(header_line(Header(("n1",))).encode())  # a test may
+        read_trace(path)
+    with cluster.node("n1").monitor.lock:
+        storage.store_chunk(0, b"")
+    found, files_and_locks.found[:] = "\n".join(files_and_locks.found), []
+    assert found.count(f"open {path}") == 1 and "SimulatedDirectory.write_at, from store_chunk" in found
