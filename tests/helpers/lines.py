@@ -29,8 +29,9 @@ class Line(socketserver.ThreadingTCPServer):
     daemon_threads = True
     allow_reuse_address = True
 
-    def __init__(self, target: Address, bytes_per_second: float = math.inf) -> None:
+    def __init__(self, target: Address, bytes_per_second: float = math.inf, delay: float = 0.0) -> None:
         self.target = target
+        self.delay = delay  # seconds, in each direction
         self.bytes_per_second = bytes_per_second
         self.bytes_sent = 0
         self._guard = threading.Lock()  # guards all here
@@ -78,14 +79,14 @@ class Forwarder(socketserver.StreamRequestHandler):
     server: Line
 
     def handle(self) -> None:
-        """Carry bytes there slowly, and back at once, until one side hangs up."""
+        """Carry bytes there slowly, and back with only the delay, until one side hangs up."""
         with suppress(OSError), create_connection(self.server.target) as there:
             hello = self.rfile.readline()
             caller = json.loads(hello).get("sender") if hello.startswith(b"{") else None
             threading.Thread(target=self._carry_back, args=(there, caller), daemon=True).start()
             data = hello
             while data:
-                time.sleep(self.server.seconds_until_sent(len(data)))
+                time.sleep(self.server.delay + self.server.seconds_until_sent(len(data)))
                 self.server.wait_until_whole(caller)
                 there.sendall(data)
                 data = self.rfile.read1(PIECE)
@@ -93,6 +94,7 @@ class Forwarder(socketserver.StreamRequestHandler):
     def _carry_back(self, there: Any, caller: Optional[str]) -> None:
         with suppress(OSError):
             while data := there.recv(65536):
+                time.sleep(self.server.delay)
                 self.server.wait_until_whole(caller)
                 self.request.sendall(data)
             self.request.shutdown(SHUT_RDWR)

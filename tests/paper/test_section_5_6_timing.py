@@ -60,7 +60,7 @@ def test_times_that_cannot_work_together_are_refused(shortest, longest, heartbea
 
 @pytest.mark.parametrize("timing, longest", [(Timing(), 0.150), (Timing(3, 6, 2), 0.5)], ids=["default", "slow"])
 def test_a_request_is_given_up_before_the_shortest_election_timeout_is_over(timing, longest):
-    """§5.6: A server that gets no answer must repeat its request in time. No network needs more than half a second."""
+    """§5.6: A server that gets no answer must repeat its request in time. At first, it waits half a second at most."""
     timeout = timing.rpc_timeout
 
     assert 0 < timeout <= longest

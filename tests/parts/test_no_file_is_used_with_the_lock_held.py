@@ -21,11 +21,12 @@ from raft_threads.server.storage.snapshot_files import SnapshotFile
 @pytest.mark.parametrize("is_answered", [True, False], ids=["installed", "unanswered"])
 def test_a_leader_serves_clients_and_can_be_deposed_while_it_closes_a_snapshot(monkeypatch, is_answered):
     """§7: if a newer snapshot has replaced the file, closing it frees its blocks, which may take long."""
-    closing, close = Gate(), SnapshotFile.close
+    closing, close, had_the_lock = Gate(), SnapshotFile.close, []
 
     def close_slowly(file):
         close(file)
         if threading.current_thread().name == "n1/peer-n3":
+            had_the_lock.append(files_and_locks.is_held(bench.node.monitor.lock))
             closing.pass_through()
 
     def n3_takes_only_a_snapshot(peer, request):
@@ -39,12 +40,11 @@ def test_a_leader_serves_clients_and_can_be_deposed_while_it_closes_a_snapshot(m
         bench.lead()
         bench.node.take_snapshot(PATIENCE)
         closing.wait_until_held()
-        assert files_and_locks.found == []
         assert bench.node.propose(b"x", PATIENCE) == b"1"
         bench.transport.answer = lambda peer, request: AppendEntriesReply(2, False)
         bench.see(events.SteppedDown)
         closing.open()
-    assert bench.node.failure is None
+    assert had_the_lock == [False] and bench.node.failure is None
     assert {request.term for _, request in bench.transport.sent()} == {1}
 
 

@@ -8,6 +8,7 @@ import threading
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+from pathlib import Path
 from typing import Callable
 
 import pytest
@@ -23,10 +24,12 @@ from raft_threads.server.network.addresses import Address
 from raft_threads.server.network.client_messages import ErrorReply, Hello
 from raft_threads.server.network.connection import CannotConnect, Connection, ConnectionLost, connect
 from raft_threads.server.network.dialling import resolve
+from raft_threads.server.network.keys import ClusterKey
 from raft_threads.server.network.tcp_transport import TcpTransport
 from raft_threads.server.network.transport import PeerDidNotAnswer, RequestRefused
 from raft_threads.server.network.wire import Message
 
+KEY_FILE = str(Path(__file__).parents[1] / "helpers" / "cluster.pem")
 WELCOME = line({"type": "welcome", "cluster": "raft", "id": "n2"})
 VOTE_REPLY = line({"type": "request_vote_reply", "term": 1, "vote_granted": True})
 
@@ -321,11 +324,8 @@ def test_a_server_gets_its_port_back_although_others_tried_to_connect_to_it(monk
         assert listening.still_serves()
 
 
-def test_a_peer_that_we_cannot_connect_to_costs_little_time(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Connecting cannot be interrupted, so it is given up early, however long an answer may take.
-
-    On macOS, options of a connection that the other side has closed cannot be set.
-    """
+def test_a_connection_whose_options_cannot_be_set_is_no_answer(monkeypatch: pytest.MonkeyPatch) -> None:
+    """That happens on macOS, if the other side has closed it."""
     waited: list[float] = []
 
     class HungUp(socket.socket):
@@ -334,19 +334,55 @@ def test_a_peer_that_we_cannot_connect_to_costs_little_time(monkeypatch: pytest.
 
     def create_connection(address: Address, timeout: float) -> socket.socket:
         waited.append(timeout)
-        if timeout < 0.1:
-            return HungUp()
-        raise socket.timeout("timed out")
+        return HungUp()
 
     with transport_to(free_addresses("n1", "n2")) as n1:
         monkeypatch.setattr(socket, "create_connection", create_connection)
-        for timeout, reason in ((60.0, "timed out"), (0.05, "Invalid argument")):
-            with pytest.raises(PeerDidNotAnswer, match=reason):
-                n1.call("n2", vote(1), timeout)
-    assert waited[0] <= 0.5 and waited[1] <= 0.05 + CLOCK_TICK
+        with pytest.raises(PeerDidNotAnswer, match="Invalid argument"):
+            n1.call("n2", vote(1), 0.05)
+    assert waited[0] <= 0.05 + CLOCK_TICK
+
+
+def test_connecting_may_take_as_long_as_an_answer() -> None:
+    """§5.6: on a slow network, TCP's handshake is slow, too."""
+    with silent_ports(1) as (silent,), transport_to({**free_addresses("n1"), "n2": silent}) as n1:
+        began = time.monotonic()
+        with pytest.raises(PeerDidNotAnswer, match="timed out"):
+            n1.call("n2", vote(1), 0.7)
+        assert time.monotonic() - began >= 0.7 - CLOCK_TICK
 
 
 # The end
+
+
+@pytest.mark.parametrize("waits_for", ["the name server", "TCP's handshake", "the handshake of TLS"])
+def test_close_ends_a_call_that_is_still_connecting(waits_for: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The call has an hour, so only `close` can end it in time."""
+    is_waiting, is_over, begin = threading.Event(), threading.Event(), dialling._begin_to_connect
+    key = ClusterKey(KEY_FILE) if waits_for == "the handshake of TLS" else None
+
+    def stay_silent(*arguments: object, **options: object) -> list[object]:
+        is_waiting.set()
+        is_over.wait(2 * PATIENCE)
+        return []
+
+    with silent_ports(1) as (silent,), RawServer(lambda caller: stay_silent(caller.recv(1))) as server:
+        places = {"the name server": Address("n2.example", 3300), "TCP's handshake": silent}
+        addresses = {**free_addresses("n1"), "n2": places.get(waits_for, server.address)}
+        transport = TcpTransport("n1", "raft", addresses, no_client, key=key)
+        if waits_for == "the name server":
+            monkeypatch.setattr(socket, "getaddrinfo", stay_silent)
+        elif waits_for == "TCP's handshake":
+            monkeypatch.setattr(dialling, "_begin_to_connect", lambda place: is_waiting.set() or begin(place))
+        call = Background(lambda: transport.call("n2", vote(1), 3600))
+        try:
+            assert is_waiting.wait(PATIENCE)
+            transport.close()
+            with pytest.raises(PeerDidNotAnswer, match="this server is stopping"):
+                call.result(PATIENCE)
+        finally:
+            is_over.set()
+    wait_until(lambda: not dialling._look_ups.answers, "the look-up does not end")
 
 
 def test_close_ends_calls_that_wait() -> None:

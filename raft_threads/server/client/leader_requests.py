@@ -43,7 +43,8 @@ from raft_threads.server.system.runtime import Runtime
 # After how many seconds to try another server: if one does not accept the connection; and if it neither answers nor
 # says that it is still working, and the client may send the request again. A slow network could always miss these
 # limits, so they double each time that two attempts of a call have timed out. But not forever: after a long outage,
-# a server that is still silent would keep the client from those that are back.
+# a server that is still silent would keep the client from those that are back. A commit may be slower still (§5.6),
+# so the wait for an answer may also grow to a tenth of the call's time so far, or to twice what the last call needed.
 CONNECT_TIMEOUT = 1.0
 ATTEMPT_TIMEOUT = 1.0
 LONGEST_ATTEMPT_TIMEOUT = 16.0
@@ -91,6 +92,8 @@ class LeaderRequests:
         self._runtime = runtime
         self._time = runtime.time
         self._random = runtime.random
+        # By how much the last answer needed the timeouts to be stretched. The next call begins with that.
+        self._stretch = 1.0
 
     def ask(
         self,
@@ -109,9 +112,10 @@ class LeaderRequests:
         hint: Optional[Address] = None
         problem = ""
         failures = timeouts = 0
+        began = self._time.monotonic()
         while True:
             left = deadline.remaining()
-            stretch = min(2.0 ** min(timeouts // 2, 10), LONGEST_ATTEMPT_TIMEOUT / ATTEMPT_TIMEOUT)
+            stretch = self._stretch_after(timeouts, self._time.monotonic() - began)
             try:
                 return self._attempt(kind, make, hint, deadline, repeating, stretch)
             except _NoAnswer as answer:
@@ -129,6 +133,12 @@ class LeaderRequests:
                     raise no_result(problem, doubt) from answer
             failures += 1
             self.back_off(failures, deadline, problem, doubt)
+
+    def _stretch_after(self, timeouts: int, seconds: float) -> float:
+        """Return by how much to stretch the timeouts of a call that has had this many of them, within `seconds`."""
+        doubled = self._stretch * 2.0 ** min(timeouts // 2, 10)
+        longest = max(LONGEST_ATTEMPT_TIMEOUT, seconds / 10, 2 * self._stretch * ATTEMPT_TIMEOUT)
+        return min(doubled, longest / ATTEMPT_TIMEOUT)
 
     def back_off(self, failures: int, deadline: Deadline, problem: str, doubt: Optional[str] = None) -> None:
         """Wait before the next round of all servers: longer each time, and for a random time.
@@ -157,10 +167,10 @@ class LeaderRequests:
         stretch: float,
     ) -> M:
         """Ask one server. `stretch` multiplies the times after which we try another one. Raises _NoAnswer."""
+        began = self._time.monotonic()
+        to_connect = min(stretch, LONGEST_ATTEMPT_TIMEOUT / ATTEMPT_TIMEOUT) * CONNECT_TIMEOUT
         try:
-            address, connection = self._connections.take(
-                hint, max(0.01, min(stretch * CONNECT_TIMEOUT, deadline.remaining()))
-            )
+            address, connection = self._connections.take(hint, max(0.01, min(to_connect, deadline.remaining())))
         except CannotConnect as error:
             raise _NoAnswer(Outcome.NOT_LEADER, str(error), final=isinstance(error, OtherCluster)) from error
         timeout = max(0.01, min(deadline.remaining(), LONGEST_REQUEST_TIMEOUT))
@@ -176,6 +186,8 @@ class LeaderRequests:
             raise _NoAnswer(Outcome.UNKNOWN, f"the server stopped answering: {error}") from error
         if isinstance(answer, kind):
             self._connections.answered(address, connection)
+            enough = 4 * (self._time.monotonic() - began) / ATTEMPT_TIMEOUT  # the next one may take longer
+            self._stretch = max(1.0, min(stretch, enough))
             return answer
         raise self._refused(answer, address, connection)
 

@@ -8,13 +8,61 @@ import selectors
 import socket
 import struct
 import threading
-from concurrent.futures import Future
-from concurrent.futures import TimeoutError as TimedOut
+from collections.abc import Iterator
+from concurrent.futures import Future, wait
+from contextlib import contextmanager
+from typing import Optional
 
 from raft_threads.server.network.addresses import Address
+from raft_threads.server.network.sockets import hang_up
 from raft_threads.server.system.forks import keep_from_children
 from raft_threads.server.system.platforms import describe_error
 from raft_threads.server.system.running_time import CLOCK
+
+# Nothing wakes a thread that is connecting, so it looks this often whether its server stops (seconds).
+CHECK_STOP_EVERY = 0.3
+
+
+class Interruption:
+    """Ends the attempts to connect when a server stops. On a slow network, they may take many seconds."""
+
+    def __init__(self) -> None:
+        self._guard = threading.Lock()  # guards the two below
+        self._has_come = False
+        self._handshakes: set[socket.socket] = set()
+
+    def interrupt(self) -> None:
+        """Make all attempts fail, also later ones."""
+        with self._guard:
+            self._has_come = True
+            for connected in self._handshakes:
+                hang_up(connected)
+
+    def next_wait(self, deadline: float) -> float:
+        """Return how many seconds to wait before asking again. Raises OSError after `interrupt`."""
+        self._check()
+        return min(seconds_until(deadline), CHECK_STOP_EVERY)
+
+    @contextmanager
+    def of_handshake(self, connected: socket.socket) -> Iterator[None]:
+        """Let `interrupt` hang up during the block. That needs a duplicate, because TLS takes the socket itself."""
+        with connected.dup() as duplicate:
+            with self._guard:
+                self._handshakes.add(duplicate)
+                if self._has_come:
+                    hang_up(duplicate)
+            try:
+                yield
+            except OSError:
+                self._check()  # or the broken handshake would be blamed on the key
+                raise
+            finally:
+                with self._guard:
+                    self._handshakes.remove(duplicate)
+
+    def _check(self) -> None:
+        if self._has_come:
+            raise OSError("this server is stopping")
 
 
 class LookUps:
@@ -33,14 +81,14 @@ _look_ups = LookUps()
 keep_from_children(_look_ups)
 
 
-def dial(address: Address, timeout: float) -> socket.socket:
+def dial(address: Address, timeout: float, interruption: Optional[Interruption] = None) -> socket.socket:
     """Return a connection to `address`. Raises OSError or UnicodeError, after `timeout` seconds at most."""
     deadline = CLOCK.monotonic() + timeout
-    places = resolve(address, timeout)
-    if len(places) == 1:
+    places = resolve(address, timeout, interruption)
+    if len(places) == 1 and interruption is None:
         connected = socket.create_connection(places[0], seconds_until(deadline))
     else:
-        connected = connect_to_any(places, deadline)
+        connected = connect_to_any(places, deadline, interruption)
     try:
         # Each message is sent in one call. Nagle's algorithm would delay its end by 40 ms.
         connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -57,7 +105,11 @@ def seconds_until(deadline: float) -> float:
     return max(0.001, deadline - CLOCK.monotonic())
 
 
-def resolve(address: Address, timeout: float) -> list[Address]:
+def _next_wait(deadline: float, interruption: Optional[Interruption]) -> float:
+    return seconds_until(deadline) if interruption is None else interruption.next_wait(deadline)
+
+
+def resolve(address: Address, timeout: float, interruption: Optional[Interruption] = None) -> list[Address]:
     """Return the IP addresses for `address`. Raises OSError, also if that takes more than `timeout` seconds.
 
     The system may take 15 seconds to report that a name is unknown, and can't be interrupted. So another thread looks
@@ -78,10 +130,12 @@ def resolve(address: Address, timeout: float) -> list[Address]:
             except RuntimeError as error:  # the system has no thread left
                 raise OSError(f"cannot look up {address.host}: {error}") from error
             _look_ups.answers[address] = answer
-    try:
-        return answer.result(timeout)
-    except TimedOut as error:
-        raise socket.timeout(f"looking up {address.host} timed out") from error
+    deadline = CLOCK.monotonic() + timeout
+    while not answer.done():
+        if CLOCK.monotonic() >= deadline:
+            raise socket.timeout(f"looking up {address.host} timed out")
+        wait([answer], _next_wait(deadline, interruption))
+    return answer.result()
 
 
 def _look_up(address: Address, answer: Future[list[Address]]) -> None:
@@ -96,7 +150,9 @@ def _look_up(address: Address, answer: Future[list[Address]]) -> None:
         answer.set_exception(error)
 
 
-def connect_to_any(places: list[Address], deadline: float) -> socket.socket:
+def connect_to_any(
+    places: list[Address], deadline: float, interruption: Optional[Interruption] = None
+) -> socket.socket:
     """Return a connection to the first of `places` that accepts one. Raises OSError.
 
     Each has a short time before the next one is tried, too. So silent addresses don't use up the time of the others.
@@ -113,7 +169,8 @@ def connect_to_any(places: list[Address], deadline: float) -> socket.socket:
                     except OSError as error:
                         problem = error
                         continue
-                seconds = min(head_start, seconds_until(deadline)) if waiting else seconds_until(deadline)
+                longest = _next_wait(deadline, interruption)
+                seconds = min(head_start, longest) if waiting else longest
                 for attempt in [key.fileobj for key, _ in attempts.select(seconds)]:
                     assert isinstance(attempt, socket.socket)
                     attempts.unregister(attempt)

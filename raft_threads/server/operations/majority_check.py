@@ -12,10 +12,10 @@ from raft_threads import membership, reads
 from raft_threads.configuration import Configuration, Member, Members
 from raft_threads.messages import AppendEntries
 from raft_threads.server.monitor import Monitor
-from raft_threads.server.peer_thread import bare_heartbeat
+from raft_threads.server.peer_thread import bare_heartbeat, longest_patience
 from raft_threads.state import Role, State
 
-# For how many seconds a server may be silent before it counts as down.
+# For how many seconds a server may be silent before it counts as down, unless the network or a disk is slow.
 ROLL_CALL_TIMEOUT = 2.0
 # Sends a heartbeat to a server at a new address, and returns whether the server accepts it, or None if it is silent for
 # some seconds. A node has no probe if its transport finds servers by their ids alone.
@@ -39,7 +39,8 @@ def roll_call(monitor: Monitor, is_enough: Callable[[set[str]], bool], deadline:
     def is_over() -> bool:
         return state.role is not Role.LEADER or is_enough(answering())
 
-    monitor.wait_until(is_over, min(deadline, monitor.now() + ROLL_CALL_TIMEOUT))
+    stretch = longest_patience(monitor) / monitor.timing.rpc_timeout  # 1, unless a peer has been slow (§5.6)
+    monitor.wait_until(is_over, min(deadline, monitor.now() + stretch * ROLL_CALL_TIMEOUT))
     return answering()
 
 
@@ -55,7 +56,9 @@ class MajorityCheck:
         self._deadline = deadline
         self._probe = probe
         # A server also tries the addresses that it was started with, which for us are `listed`. But a server that is
-        # not on our list was started with another one, and might never find the others.
+        # not on our list was started with another one, and might never find the others. We can't see their lists, and
+        # assume that each listed server has ours. So a typo can pass although one of them was later started with
+        # `--join`, and knows only the mistyped address.
         self._fallback = listed.addresses if set(self._new.servers) <= set(listed.servers) else {}
         self._found: dict[Member, Optional[bool]] = {}  # whether a server has answered at its new address
 
@@ -68,8 +71,10 @@ class MajorityCheck:
             heartbeats = {member: _heartbeat_for(self._state, member.id) for member in self._moved()}
         # Leave half of the time to the roll call and the change. A probe may wait at two addresses.
         for_all_probes = (self._deadline - monitor.now()) / 2
+        # We have never measured the way to a new address, so it may be as slow as the election timeout allows (§5.6).
+        for_one_server = max(ROLL_CALL_TIMEOUT, 2 * monitor.timing.election_timeout_min)
         for member, heartbeat in heartbeats.items():
-            timeout = min(ROLL_CALL_TIMEOUT, for_all_probes / len(heartbeats)) / 2
+            timeout = min(for_one_server, for_all_probes / len(heartbeats)) / 2
             self._found[member] = self._probe(member, heartbeat, timeout)
             if self._found[member] is None and member.id in self._fallback:
                 self._found[member] = self._probe(Member(member.id, self._fallback[member.id]), heartbeat, timeout)

@@ -130,7 +130,7 @@ LIMITS = [
     ("choices.md", "The limit of 50,000 entries", Options().entry_limit == 50_000),
     ("choices.md", "shorter than an election timeout, ten at most", membership.MAX_ROUNDS == 10),
     ("companion/7-log-compaction.md", "is 64 MiB by default", Options().snapshot_threshold == 64 * MIB),
-    ("companion/5.6-timing.md", "It is capped at half a second", Timing(1, 2).rpc_timeout == 0.5),
+    ("companion/5.6-timing.md", "timeout, but half a second at most", Timing(1, 2).rpc_timeout == 0.5),
 ]
 
 

@@ -1,0 +1,142 @@
+"""§5.6: a cluster works if the broadcast time is much shorter than the election timeout, however long both are."""
+
+import random
+
+import pytest
+
+from raft_threads.learn.simulation.disk import DiskBehaviour
+from raft_threads.learn.simulation.network import Weather
+from raft_threads.learn.simulation.policies import MILLISECOND
+from raft_threads.learn.simulation.timings import PATIENT
+from raft_threads.messages import AppendEntries
+from raft_threads.server.events import events
+from raft_threads.server.options import SERVER_OPTIONS, Options
+from raft_threads.timing import Timing
+
+SECOND = 1000 * MILLISECOND
+# In milliseconds at the paper's times: the shortest and longest delay of a message, and of an fsync.
+SLOW_PARTS = {"a slow network": (10, 12, 0, 0), "slow disks": (0, 0, 8, 10), "both vary": (1, 8, 1, 6)}
+
+
+@pytest.fixture(name="seed")
+def any_seed():
+    """To replay a run, return the seed that it has printed."""
+    seed = random.SystemRandom().randrange(1_000_000)
+    print(f"seed {seed}")
+    return seed
+
+
+@pytest.fixture(name="slowed")
+def slowed_cluster(simulated, seed):
+    """Call it for three servers and a newcomer, with the paper's times and a slow part, all multiplied by `scale`."""
+
+    def start(scale, slow_part="a slow network", heartbeat=None, options=SERVER_OPTIONS):
+        timing = Timing(0.150 * scale, 0.300 * scale, heartbeat or 0.050 * scale)
+        cluster = simulated(4, bootstrap=["n1", "n2", "n3"], timing=timing, options=options, seed=seed)
+        times = [milliseconds * scale * MILLISECOND for milliseconds in SLOW_PARTS[slow_part]]
+        cluster.network.weather = Weather(*times[:2])
+        for disk in cluster.disks.values():
+            disk.behaviour = DiskBehaviour(*times[2:])
+        cluster.patience = 20 * timing.election_timeout_max
+        return cluster
+
+    return start
+
+
+@pytest.mark.parametrize("slow_part", SLOW_PARTS)
+@pytest.mark.parametrize("scale, heartbeat", [(1, None), (10, None), (10, 0.05), (100, None), (100, 0.05)])
+def test_a_cluster_does_all_its_work_at_any_multiple_of_the_papers_times(slowed, scale, heartbeat, slow_part):
+    cluster = slowed(scale, slow_part, heartbeat)
+    first = cluster.wait_for_leader()
+    with cluster.client(timeout=cluster.patience) as client:
+        client.put("x", "1")
+        assert client.get("x") == "1"
+        cluster.crash(first)
+        assert client.increment("x") == 2
+        second = cluster.wait_for_leader()
+        term = cluster.state(second).current_term
+        cluster.take_snapshot(second)
+        cluster.restart(first)
+        cluster.add("n4")
+        cluster.remove(first)
+        assert cluster.stream.events(events.SnapshotInstalled, "n4")
+        assert cluster.transfer("n4") == "n4"
+        assert client.increment("x") == 3
+    assert cluster.state("n4").current_term == term + 1
+
+
+def test_without_pre_vote_a_slow_network_has_a_leader_too(slowed):
+    cluster = slowed(30, options=Options())
+    cluster.put("x", "1", via=cluster.wait_for_leader())
+    assert cluster.read("x") == "1"
+
+
+@pytest.mark.parametrize("heartbeat", [0.05, 5.0, 14.0])
+def test_a_disk_that_becomes_slow_under_steady_writes_causes_no_election(simulated, seed, heartbeat):
+    cluster = simulated(3, timing=Timing(15, 30, heartbeat), options=SERVER_OPTIONS, seed=seed)
+    leader = cluster.elect("n1")
+    cluster.put("x", "0")
+    for disk in cluster.disks.values():
+        disk.behaviour = DiskBehaviour(2 * SECOND, 2 * SECOND)
+    for number in range(300):
+        last = cluster.node(leader).submit(b'{"op":"put","key":"x","value":"%d"}' % number)
+        cluster.run_for(0.2)
+    assert cluster.state(leader).commit_index > last.index - 100
+    assert not cluster.stream.events(events.SteppedDown)
+
+
+@pytest.mark.parametrize("scale", [100, 1000])
+def test_a_client_keeps_the_patience_that_it_has_needed(slowed, scale):
+    """Otherwise it would give up on the leader several times in each call, and send each command several times."""
+    cluster = slowed(scale)
+    leader = cluster.wait_for_leader()
+    with cluster.client(timeout=cluster.patience) as client:
+        client.increment("x")
+        last_index = cluster.state(leader).log.last_index
+        assert [client.increment("x") for _ in range(10)] == list(range(2, 12))
+        assert cluster.state(leader).log.last_index < last_index + 20
+
+
+def test_a_roll_call_waits_for_a_server_that_is_far_away(slowed):
+    """§6: before it removes a server, the leader checks that the other two are running."""
+    cluster = slowed(200)
+    leader = cluster.wait_for_leader()
+    cluster.put("x", "1", via=leader)
+    removed = next(server for server in cluster.members() if server != leader)
+    assert removed not in cluster.remove(removed)
+
+
+def test_a_story_can_choose_its_leader_on_a_slow_network(cluster):
+    cluster.network.weather = Weather(SECOND, SECOND)
+    assert cluster.elect("n2") == "n2"
+
+
+# Timeouts of 1000 s, for "never"
+
+
+@pytest.mark.parametrize("outage", [1, 30, 400])
+def test_a_lost_request_is_soon_sent_again_however_long_the_outage_was(simulated, outage):
+    cluster = simulated(3, timing=Timing(1000, 2000, 0.5))
+    cluster.elect("n1")
+    cluster.crash("n3")
+    cluster.put("x", "1")
+    cluster.run_for(outage)
+    cluster.restart("n3")
+    cluster.run_for(0.6)
+    assert cluster.terms_of("n3") == cluster.terms_of("n1")
+
+
+def test_a_leader_is_as_impatient_as_before_once_a_slow_spell_is_over(cluster):
+    cluster.elect("n1")
+    clear, cluster.network.weather = cluster.network.weather, Weather(SECOND, SECOND)
+    cluster.put("x", "1")
+    cluster.network.weather = clear
+    cluster.run_for(10)
+    assert cluster.node("n1").monitor.peers["n2"].patience == PATIENT.rpc_timeout
+
+
+def test_no_heartbeat_overtakes_entries_that_a_test_holds_back_for_some_seconds(cluster):
+    cluster.network.hold("n1", "n3", lambda message: isinstance(message, AppendEntries) and message.entries)
+    cluster.elect("n1")
+    cluster.run_for(9)
+    assert cluster.state("n3").leader_id is None
