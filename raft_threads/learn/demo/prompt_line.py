@@ -15,6 +15,8 @@ import unicodedata
 from importlib import import_module
 from typing import Callable, Optional
 
+from raft_threads.server.system.streams import is_terminal
+
 # Controls of the VT102, which today's terminals imitate. DOWN keeps the column, and scrolls in the last row.
 UP, DOWN = "\x1b[A", "\x1bD"
 SAVE_CURSOR, RESTORE_CURSOR = "\x1b7", "\x1b8"
@@ -56,7 +58,7 @@ class PromptLine:
 
 def prompt_line(prompt: str) -> Optional[PromptLine]:
     """Return the line of `prompt`; None without readline, or without a terminal that can move its cursor."""
-    if not (sys.stdin.isatty() and sys.stdout.isatty()) or os.environ.get("TERM", "dumb") == "dumb":
+    if not (is_terminal(sys.stdin) and is_terminal(sys.stdout)) or os.environ.get("TERM", "dumb") == "dumb":
         return None
     try:
         return PromptLine(prompt, import_module("readline").get_line_buffer)

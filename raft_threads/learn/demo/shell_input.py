@@ -13,6 +13,7 @@ from contextlib import contextmanager, suppress
 from types import FrameType
 from typing import Any, Optional
 
+from raft_threads.server.system.streams import is_terminal
 from raft_threads.server.system.text_files import encoding_of
 
 # How often to check whether the terminal has been closed (seconds).
@@ -54,7 +55,9 @@ class Keyboard:
         # Predicate: "the block has ended".
         ended = threading.Event()
         watcher = threading.Thread(target=self._watch, args=(ended,), name="demo/terminal", daemon=True)
-        watcher.start()
+        is_watched = is_terminal(sys.stdin) and os.isatty(0)  # an editor's console would look closed from the start
+        if is_watched:
+            watcher.start()
         self._end_the_shell = signal.getsignal(signal.SIGINT)
         if callable(self._end_the_shell) and threading.current_thread() is threading.main_thread():
             signal.signal(signal.SIGINT, self._handle_ctrl_c)
@@ -64,7 +67,8 @@ class Keyboard:
             if signal.getsignal(signal.SIGINT) == self._handle_ctrl_c:  # during the cleanup, it is ignored instead
                 signal.signal(signal.SIGINT, self._end_the_shell)
             ended.set()
-            watcher.join()
+            if is_watched:
+                watcher.join()
 
     def _handle_ctrl_c(self, number: int, frame: Optional[FrameType]) -> None:
         if self.command_is_running:

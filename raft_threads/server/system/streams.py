@@ -7,7 +7,7 @@ import os
 import shutil
 import sys
 from collections.abc import Iterable, Sequence
-from typing import Callable
+from typing import Any, Callable
 
 from raft_threads.server.system import platforms
 
@@ -58,6 +58,14 @@ def stand_in_for_closed_streams() -> None:
         sys.stdout = open(os.devnull, "w", encoding="utf-8")
     if sys.stderr is None:
         sys.stderr = open(os.devnull, "w", encoding="utf-8")
+
+
+def is_terminal(stream: Any) -> bool:
+    """Return whether `stream` is a terminal of the system. In an editor like IDLE, its `isatty` only claims that."""
+    try:
+        return os.isatty(stream.fileno())
+    except (AttributeError, OSError, TypeError, ValueError):  # it has no descriptor
+        return False
 
 
 def assume_width() -> None:
