@@ -7,7 +7,8 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Sequence
-from contextlib import nullcontext, suppress  # nullcontext also stands for what once rewrote the streams
+from contextlib import nullcontext  # nullcontext also stands for what once rewrote the streams
+from copy import copy
 from functools import cached_property
 from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder
@@ -354,10 +355,27 @@ def let_a_subclass_elect(cluster: Any) -> None:
         return
     _ELECTING.add(id(cluster))
     try:
-        with suppress(TimeoutError, AssertionError):  # it has given up, but our own search may still find a leader
-            theirs()
+        theirs()
+    except BaseException as error:  # `pytest.fail` raises no Exception
+        if not _is_giving_up(error):
+            raise
     finally:
         _ELECTING.discard(id(cluster))
+
+
+def _is_giving_up(error: BaseException) -> bool:
+    """Return whether `error` only says that a program's method found no leader. Our own search may still find one.
+
+    Other errors merely pass through its wait: the user leaves, a signal arrives, or the simulation reports a failure.
+    """
+    from bdb import BdbQuit
+    from traceback import walk_tb
+
+    if isinstance(error, (TimeoutError, AssertionError)):
+        return True
+    our_waits = {"raft_threads.learn.simulation.scheduler", "raft_threads.server.events.recorder"}
+    modules = {frame.f_globals.get("__name__") for frame, _ in walk_tb(error.__traceback__)}
+    return our_waits.isdisjoint(modules) and not isinstance(error, (KeyboardInterrupt, BdbQuit))
 
 
 def failures_in(lines: Sequence[str]) -> dict[str, str]:
@@ -493,12 +511,15 @@ class Finder:
         if package != "raft_threads" or not had_other_names(inside):
             return None
         spec: Any = PathFinder.find_spec(name, path)
-        load = spec.loader.exec_module
+        shared = spec.loader
 
         def load_and_add_names(module: Any) -> None:
-            load(module)
+            exec(shared.get_code(name), vars(module))
             add_names_of(inside, module)
 
+        # In a zip file, the modules of a folder share one loader. Before Python 3.10, it lacks both of these methods.
+        spec.loader = copy(shared)
+        spec.loader.create_module = lambda spec: None
         spec.loader.exec_module = load_and_add_names
         return cast(ModuleSpec, spec)
 

@@ -1,5 +1,6 @@
 """Programs give the clusters methods of their own, and change their limits."""
 
+from bdb import BdbQuit
 from unittest.mock import Mock
 
 import pytest
@@ -110,6 +111,37 @@ def test_a_wait_for_leader_that_expects_no_call_from_us_does_no_harm(method):
         cluster.put("x", "1")
         cluster.isolate(cluster.find_leader())
         assert cluster.read("x") == "1"
+
+
+@pytest.mark.parametrize("kind", [SimulatedCluster, LocalCluster])
+@pytest.mark.parametrize("error", [RuntimeError, pytest.fail.Exception, SystemExit])
+def test_a_write_succeeds_however_a_programs_own_wait_for_leader_gives_up(kind, error):
+    class Impatient(kind):
+        wait_for_leader = Mock(side_effect=error("there is no leader"))
+
+    with Impatient(timing=Timing()) as cluster:
+        cluster.put("x", "1")
+        assert cluster.read("x") == "1"
+
+
+@pytest.mark.parametrize("error", [KeyboardInterrupt, BdbQuit])
+def test_the_user_can_leave_during_a_programs_own_wait_for_leader(error):
+    class Interrupted(SimulatedCluster):
+        wait_for_leader = Mock(side_effect=error)
+
+    with Interrupted(timing=Timing()) as cluster, pytest.raises(error):
+        cluster.put("x", "1")
+
+
+def test_a_failure_of_the_simulation_is_not_lost_in_a_programs_own_wait_for_leader():
+    class Wrapping(SimulatedCluster):
+        def wait_for_leader(self, among=None, timeout=None):
+            return super().wait_for_leader(among, timeout)
+
+    with Wrapping(timing=Timing()) as cluster:
+        cluster.scheduler.spawn("faulty", lambda: 1 / 0)
+        with pytest.raises(ZeroDivisionError):
+            cluster.put("x", "1")
 
 
 def test_a_programs_own_shell_neither_waits_for_a_pipe_nor_loses_its_help():
