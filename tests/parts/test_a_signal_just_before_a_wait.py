@@ -39,6 +39,17 @@ with RaftServer("n1", {"n1": Address("127.0.0.1", int(sys.argv[1]))}, sys.argv[2
     except KeyboardInterrupt:
         print("interrupted")
 """
+FIRST_SERVER = """
+from raft_threads import first_server
+from raft_threads.learn.clusters import first_cluster
+
+os.chdir(sys.argv.pop(1))
+silent_keyboard, _ = os.pipe()
+os.dup2(silent_keyboard, 0)
+first_server.PORTS.clear()
+first_server.PORTS["n1"] = 0
+first_cluster.main(first_server.Server, first_server.PORTS)
+"""
 
 
 @pytest.fixture
@@ -60,3 +71,13 @@ def test_it_ends_the_wait_of_a_program_with_its_own_server(address, tmp_path):
 def test_it_ends_the_lab():
     done = run_code(WITH_SUCH_A_SIGNAL + COMMAND, "work", "lab", "--port", "0")
     assert done.returncode == 0, done.stderr
+
+
+def test_it_ends_the_first_server_although_no_line_is_typed(tmp_path):
+    once_it_reads = """
+def main_thread_waits(waits=main_thread_waits):
+    answers_lines = any(frame.f_code.co_name == "answer" for frame in sys._current_frames().values())
+    return answers_lines and waits()
+"""
+    done = run_code(WITH_SUCH_A_SIGNAL + once_it_reads + FIRST_SERVER, "serve", str(tmp_path), "n1")
+    assert (done.returncode, done.stderr) == (1, "Stopped.\n")

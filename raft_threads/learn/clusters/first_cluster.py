@@ -14,6 +14,7 @@ from threading import Thread
 from typing import Any, Optional, TextIO
 
 from raft_threads.server.system.platforms import APART
+from raft_threads.server.system.signals import in_another_thread
 
 # What a server of the demo finds in its environment. Its input is our commands, so pdb must not read there.
 _IN_THE_DEMO = {"RAFT_THREADS_FIRST_CLUSTER": "1", "PYTHONBREAKPOINT": "0"}
@@ -52,6 +53,11 @@ def serve(server_class: Any, name: str, ports: Mapping[str, int]) -> None:
         print("Each line that you type is a command to replicate. `log` shows the log instead.")
     lines: SimpleQueue[str] = SimpleQueue()
     Thread(target=answer, args=[server, lines, answers], daemon=True).start()
+    # Not in the main thread: if Ctrl-C came just as that began to read, Python would notice it only after Enter.
+    in_another_thread(lambda: _read_input(lines))
+
+
+def _read_input(lines: SimpleQueue[str]) -> None:
     for line in open(0, encoding="utf-8", errors="replace"):
         lines.put(line.strip())
 

@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from types import FrameType
 from typing import Any, Callable, Optional, TypeVar
 
-from raft_threads.server.system.platforms import LONGEST_WAIT
+from raft_threads.server.system.platforms import CHECK_SIGNALS_EVERY, LONGEST_WAIT
 
 Result = TypeVar("Result")
 
@@ -52,8 +52,11 @@ def interruptible(work: Callable[[], Result]) -> Result:
 
     On Windows, Python does not interrupt such a wait in the main thread. So another thread does the work there.
     """
-    if LONGEST_WAIT is None:
-        return work()
+    return work() if LONGEST_WAIT is None else in_another_thread(work)
+
+
+def in_another_thread(work: Callable[[], Result]) -> Result:
+    """Return `work()`, which may block forever. This thread only waits for it, and checks for signals meanwhile."""
     done: Future[Result] = Future()
 
     def run() -> None:
@@ -63,7 +66,7 @@ def interruptible(work: Callable[[], Result]) -> Result:
             done.set_exception(error)
 
     threading.Thread(target=run, daemon=True).start()
-    while not wait([done], LONGEST_WAIT).done:
+    while not wait([done], CHECK_SIGNALS_EVERY).done:
         pass
     return done.result()
 
