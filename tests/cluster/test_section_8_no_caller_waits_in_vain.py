@@ -278,6 +278,7 @@ def test_a_transfer_ends_when_its_target_is_removed(cluster):
     outcome = outcome_of(cluster, lambda: n1.transfer_leadership("n3", math.inf))
     cluster.run_for(1)
     assert [type(each) for each in outcome] == [NotExecuted]
+    assert str(outcome[0]) == "n3 was removed from the cluster; this server remains the leader"
 
 
 def test_a_leader_that_is_removed_during_a_transfer_does_not_wait_to_hear_of_the_next_one(cluster):

@@ -68,6 +68,11 @@ class Leadership:
         """Return whether any server reaches a majority. Otherwise, no election can succeed."""
         return any(map(self._reaches_majority, self.statuses))
 
+    def minorities(self) -> dict[str, frozenset[str]]:
+        """Return the servers that reach no majority of their configuration, each with the members that it reaches."""
+        members = {server: frozenset(each.servers) for server, each in self.configurations.items() if each.servers}
+        return {each: members[each] & self._reached_by(each) for each in members if not self._reaches_majority(each)}
+
     def describe(self) -> str:
         """Return the role and term of each server."""
         roles = [f"{each.id} is {each.role} in term {each.term}" for each in self.statuses.values()]

@@ -22,15 +22,18 @@ class ConfigurationChanged(Event):
     configuration: Configuration
 
     def words(self) -> Words:
-        in_snapshot = self.index == self.state.last_included_index
-        origin = "from the snapshot" if in_snapshot else f"from entry {self.index}"
+        origin = f"from entry {self.index}"
+        if self.index == self.state.last_included_index:
+            origin = "from the snapshot" if self.index else "with which it started"
         if self.configuration.is_joint:
             why, rule = "Decisions now need a majority of C_old and a majority of C_new.", "S6.4"
         else:
             why, rule = "A server uses the latest configuration in its log, committed or not.", "S6.6"
-        sentence = f"uses {configuration_text(self.configuration)}, {origin}"
-        short = f"uses {entry_text.configuration_text(self.configuration)}"
-        return Words(sentence, short, why, rule, size=2, mark="append")
+        servers = entry_text.configuration_text(self.configuration)
+        # Once C_new is committed, its change is over. A new server may get it as the C_old of the next change.
+        is_changing = self.configuration.is_joint or self.index > self.state.commit_index
+        name = configuration_text(self.configuration) if is_changing else f"the configuration {servers}"
+        return Words(f"uses {name}, {origin}", f"uses {servers}", why, rule, size=2, mark="append")
 
 
 @dataclass(frozen=True)

@@ -81,10 +81,13 @@ def _hand_over(monitor: Monitor, target: Optional[str], deadline: float) -> str:
 
 def _failed_transfer(monitor: Monitor, target: str) -> Exception:
     """Return the error for a transfer after which this server still leads. Call this with the lock held."""
-    failed = f"{target} did not take over in time; this server remains the leader"
+    was_removed = target not in monitor.state.peers
+    why = "was removed from the cluster" if was_removed else "did not take over in time"
+    failed = f"{target} {why}; this server remains the leader"
     if monitor.waiting.timeout_now_was_sent:
         return OutcomeUnknown(f"{failed} for now, but it has asked {target} to start an election; see `status`")
-    return NotExecuted(f"{failed}, and {target} does not answer" if target in monitor.unreachable else failed)
+    is_silent = target in monitor.unreachable and not was_removed
+    return NotExecuted(f"{failed}, and {target} does not answer" if is_silent else failed)
 
 
 def wait_for_next_leader(monitor: Monitor, deadline: float) -> Optional[str]:

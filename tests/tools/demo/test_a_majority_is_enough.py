@@ -172,7 +172,7 @@ def test_without_a_majority_the_shell_writes_to_the_leader_that_is_left():
         type_in("cut 1")
         type_in("cut 2")
         cluster.run_for(5)
-        assert "may have been executed" in type_in("put x 1")
+        assert "may still be executed" in type_in("put x 1")
         assert "x=1)" in type_in("log")
         assert "not executed: a majority must be running" in type_in("remove 3")
 
@@ -228,7 +228,7 @@ def test_a_put_whose_repeat_is_rejected_may_still_have_been_executed(monkeypatch
     with shell_on() as (cluster, type_in):
         monkeypatch.setattr(cluster, "execute", Mock(side_effect=errors))
         said = type_in("put x 1")
-    assert "may have been executed: no result" in said and "not executed" not in said
+    assert "outcome unknown: no result" in said and "not executed" not in said
 
 
 def test_a_command_that_was_certainly_not_executed_is_sent_again(monkeypatch):

@@ -15,7 +15,7 @@ from raft_threads.messages import AppendEntries, InstallSnapshot, RequestVote, T
 from raft_threads.server.events import events
 from raft_threads.server.events.events import Event, summarize
 from raft_threads.sessions import session_command
-from raft_threads.state import State
+from raft_threads.state import Role, State
 
 NOW = summarize(State(id="n1", servers=("n1", "n2", "n3"), current_term=3))
 
@@ -97,6 +97,36 @@ def test_a_denied_vote_comes_with_its_reason_and_section(request_term, mine, rea
     assert told(asked, events.VoteDenied("n1", 0.0, state, "n2")) == [f"n1  denies n2 its vote in term 3: {reason}"]
 
 
+@pytest.mark.parametrize(
+    "was, cause, reason",
+    [
+        (
+            Role.CANDIDATE,
+            events.MessageReceived("n1", 0.0, NOW._replace(leader_id="n2"), "n2", AppendEntries(3, "n2", 0, 0, (), 0)),
+            "n2 has won that term (§5.2)",
+        ),
+        (
+            Role.LEADER,
+            events.MessageReceived("n1", 0.0, NOW._replace(leader_id="n2"), "n2", AppendEntries(3, "n2", 0, 0, (), 0)),
+            "n2's heartbeat carries this newer term (§5.1)",
+        ),
+        (
+            Role.CANDIDATE,
+            events.ElectionTimedOut("n1", 0.0, NOW._replace(role=Role.CANDIDATE)),
+            "its election has timed out, and the next one needs pre-votes (Diss. §9.6)",
+        ),
+        (
+            Role.LEADER,
+            events.LostContact("n1", 0.0, NOW._replace(role=Role.LEADER)),
+            "no majority has answered it for an election timeout (Diss. §6.2)",
+        ),
+    ],
+)
+def test_each_step_down_comes_with_its_reason_and_section(was, cause, reason) -> None:
+    stepped_down = events.SteppedDown("n1", 0.0, cause.state._replace(role=Role.FOLLOWER), was)
+    assert told(cause, stepped_down)[-1] == f"n1  steps down: now a follower in term 3, because {reason}"
+
+
 def test_a_server_that_was_added_later_does_not_blame_a_leader_that_is_down(cluster) -> None:
     """It ignores a candidate whose log ends before it joined, whether or not it hears from a leader."""
     cluster.elect("n1")
@@ -130,7 +160,7 @@ def test_of_messages_orders_and_chunks_are_told_and_heartbeats_are_not() -> None
     "configuration, index, text",
     [
         (Configuration.of(["n1"]), 7, "n1  uses C_new = n1, from entry 7"),
-        (Configuration.of(["n1"]), 0, "n1  uses C_new = n1, from the snapshot"),
+        (Configuration.of(["n1"]), 0, "n1  uses the configuration n1, with which it started"),
         (
             Configuration(Configuration.of(["n1"]).members, Configuration.of(["n1", "n2"]).members),
             6,

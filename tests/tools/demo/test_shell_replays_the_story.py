@@ -15,7 +15,7 @@ def test_a_write_through_the_disconnected_leader_fails_and_its_entry_is_replaced
     with shell_on() as (cluster, type_in):
         old = cluster.find_leader()
         assert f"between {{{old}}} and" in type_in("cut leader")
-        assert "may have been executed: the command was not committed" in type_in(f"via {old} put lost 1")
+        assert "outcome unknown: the command was not committed" in type_in(f"via {old} put lost 1")
         assert "not executed: no majority confirmed" in type_in(f"via {old} get lost")
         assert "(1 lost=1" in type_in("log")
         type_in("heal")
