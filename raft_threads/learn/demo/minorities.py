@@ -63,7 +63,7 @@ class Minorities:
         if minority is None:
             return text
         if isinstance(event, events.EntriesAppended) and event.state.role is Role.LEADER:
-            return f"{event.words().sentence}. It can't commit it: that {minority.shortfall(event.server)} (§5.3)"
+            return f"{event.words().sentence}. It can't commit it yet: that {minority.shortfall(event.server)} (§5.3)"
         if text and isinstance(event, _OF_A_CANDIDATE + _OF_A_VOTER):
             return "" if minority in self._hidden else self._text_of_election(event, text, minority)
         return text

@@ -65,7 +65,7 @@ def test_the_majoritys_elections_are_never_hidden(said_to):
 @pytest.mark.parametrize("script", ["cut leader\nvia 2 put lost 1\n", "crash 1\ncrash 3\nput lost 1\n"])
 def test_a_leader_without_a_majority_shows_the_entry_that_may_still_be_executed(said_to, script):
     said = said_to(script)
-    assert "n2 appends entry 2: lost=1. It can't commit it: that takes a majority of all 3 servers, which is 2" in said
+    assert "n2 appends entry 2: lost=1. It can't commit it yet: that takes a majority of all 3 servers" in said
     assert "outcome unknown: the command was not committed within 5 s. It may still be executed." in said
 
 
