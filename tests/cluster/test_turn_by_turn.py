@@ -34,7 +34,7 @@ def test_an_election(cluster):
 
 
 def test_a_thread_that_has_nothing_to_do_sleeps(cluster):
-    """A follower sends nothing, and starts no election before its timeout. So both of these threads keep sleeping."""
+    """A follower sends no requests, and starts no election before its timeout. So both threads keep sleeping."""
     with pytest.raises(NothingToDo, match="n1/peer-n2 waits until a request is due"):
         cluster.turn("n1/peer-n2")
     with pytest.raises(NothingToDo, match="waits until the election timeout elapses. That is in 150 ms"):
@@ -42,7 +42,8 @@ def test_a_thread_that_has_nothing_to_do_sleeps(cluster):
 
 
 def test_a_split_vote(cluster):
-    """All three time out together, and each votes for itself. So term 1 has no leader, and a new election decides."""
+    """All three time out before any RequestVote arrives, and each votes for itself. So term 1 has no leader."""
+    # Their timeouts are 150, 200 and 250 ms. But the machine is busy, so no thread runs until all three have elapsed.
     cluster.wait_for_timeout_of("n1", "n2", "n3")
     cluster.turn("n1/election-timer")
     cluster.turn("n2/election-timer")
@@ -51,11 +52,12 @@ def test_a_split_vote(cluster):
     cluster.turn("n1/peer-n3")
     assert cluster.state("n1").votes == {"n1": True, "n2": False, "n3": False}
 
-    # n2 and n3 would get the same answers. This time, n2's timeout elapses first.
-    cluster.wait_for_timeout_of("n2")
-    cluster.turn("n2/election-timer")
-    cluster.turn("n2/peer-n1")
-    assert (cluster.state("n2").role, cluster.state("n2").current_term) == (Role.LEADER, 2)
+    # n2 and n3 would get the same answers, so it takes a new election.
+    # Each candidate waits for a random timeout, so another split vote is unlikely (§5.2). n1's is the shortest.
+    cluster.wait_for_timeout_of("n1")
+    cluster.turn("n1/election-timer")
+    cluster.turn("n1/peer-n2")
+    assert (cluster.state("n1").role, cluster.state("n1").current_term) == (Role.LEADER, 2)
 
 
 def test_a_vote_that_arrives_after_the_term_has_changed_does_not_count(cluster):
@@ -92,7 +94,7 @@ def test_a_write(cluster):
 
 @pytest.mark.usefixtures("n1_leads")
 def test_a_follower_learns_of_a_commit_from_the_next_heartbeat(cluster):
-    """n2 has the entry, but can't know that a majority has it, so it must not apply it yet."""
+    """n2 has the entry, but can't know that it is committed, so it must not apply it yet."""
     cluster.node("n1").submit(X_IS_1)
     cluster.turn("n1/disk")
     cluster.turn("n1/peer-n2")
@@ -149,6 +151,7 @@ def test_a_server_that_lacks_a_committed_entry_is_not_elected(cluster):
     cluster.turn("n1/peer-n2")
 
     # n1 is disconnected. If n3 became the leader, it would overwrite x=1.
+    # n2's timeout elapses before n3's, but n2/election-timer is slow to notice.
     cluster.disconnected = {"n1"}
     cluster.wait_for_timeout_of("n3")
     cluster.turn("n3/election-timer")
@@ -187,7 +190,7 @@ def test_joint_consensus(cluster):
     n1 = cluster.state("n1")
     cluster.start_new("n4")
     cluster.change_members("n1", ["n2", "n3", "n4"])
-    # n4's log is empty, so it rejects the first request. conflict_index is the first index that it lacks (§5.3).
+    # n4's log is empty, so it rejects the first request (§5.3). We add conflict_index: the first index that it lacks.
     cluster.turn("n1/peer-n4")
     cluster.turn("n1/peer-n4")
     assert n1.configuration.is_joint
@@ -238,7 +241,7 @@ def test_a_leader_crashes_during_joint_consensus(cluster):
 def test_install_snapshot(cluster):
     """n3 lacks x=1, and n1 discards that entry when it takes a snapshot. So n1 sends n3 the snapshot instead."""
     cluster.ask_for_snapshot("n1")
-    # Only n1/apply uses the state machine, so it captures the state. Another thread does the slow write.
+    # Only n1/apply changes the state machine, so that thread captures the state. Another one does the slow write.
     cluster.turn("n1/apply")
     cluster.turn("n1/snapshot")
     assert cluster.log_of("n1") == []
@@ -272,7 +275,7 @@ def test_a_deposed_leader_learns_of_it_before_it_answers_a_read(cluster):
     # n1 is slow, and sends no heartbeats.
     elect(cluster, "n2", voter="n3")
 
-    # If n1 answered at once, it could miss a write that n2 has committed in the meantime.
+    # If n1 answered at once, it would miss any write that n2 has committed in the meantime.
     read = cluster.node("n1")._begin_read(GET_X)
     cluster.turn("n1/peer-n3")
     with pytest.raises(NotLeader):

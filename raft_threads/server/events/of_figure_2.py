@@ -159,10 +159,10 @@ class SteppedDown(Event):
 
     def words(self) -> Words:
         size = 3 if self.was is Role.LEADER else 1
-        if self.state.leader_id:
+        if self.state.leader_id and self.was is Role.CANDIDATE:
             why, rule = f"{self.state.leader_id} has won this term.", "F2.Candidates.3"
         elif self.state.voted_for == self.server:  # the term is still the same
-            why, rule, size = "It no longer has a majority.", "", 3
+            why, rule, size = "It has no majority, or has been removed from the cluster.", "", 3
         else:
             why, rule = "A newer term has begun.", "F2.AllServers.2"
         sentence = f"steps down: now a follower in term {self.state.term}"

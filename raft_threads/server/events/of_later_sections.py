@@ -43,7 +43,7 @@ class CatchUpBegan(Event):
     learners: tuple[str, ...]
 
     def words(self) -> Words:
-        sentence = f"sends its log to {listed(self.learners)}, which cannot vote yet"
+        sentence = f"prepares to send its log to {listed(self.learners)}, which cannot vote yet"
         why = "A new server can't vote until it has caught up."
         return Words(sentence, f"catches up {', '.join(self.learners)}", why, "S6.8", size=2, mark="append")
 
@@ -58,7 +58,8 @@ class CatchUpRoundEnded(Event):
 
     def words(self) -> Words:
         sentence = f"has brought {self.learner} up to date in {self.seconds * 1000:.0f} ms"
-        return Words(sentence, why="A new server has caught up once a round of replication is short.", rule="S6.9")
+        why = "A new server has caught up once a round of replication takes less than an election timeout."
+        return Words(sentence, why=why, rule="S6.9", read="Diss. §4.2.1")
 
 
 @dataclass(frozen=True)
