@@ -172,7 +172,7 @@ def test_without_a_majority_the_shell_writes_to_the_leader_that_is_left():
         type_in("cut 1")
         type_in("cut 2")
         cluster.run_for(5)
-        assert "may still be executed" in type_in("put x 1")
+        assert "outcome unknown" in type_in("put x 1")
         assert "x=1)" in type_in("log")
         assert "not executed: a majority must be running" in type_in("remove 3")
 

@@ -15,6 +15,10 @@ from raw_sockets import PATIENCE
 from terminals import Terminal
 
 SHELL = ["run_demo.py", "shell", "--pace", "fast"]
+SHELL_THAT_HIDES_NO_ELECTION = (
+    "from raft_threads.learn.demo import minorities; minorities.ELECTIONS_SHOWN = 10**9; "
+    f"from raft_threads.cli.programs import main_of_demo; main_of_demo({SHELL[1:]})"
+)
 
 
 class Screen:
@@ -39,7 +43,7 @@ def shell_in_80_by_24():
         pytest.skip("there is no tmux")
     with tempfile.TemporaryDirectory() as folder:  # tmp_path may be too long for a socket
         screen = Screen(f"{folder}/tmux")
-        screen.tmux("new-session", "-d", "-x", "80", "-y", "24", sys.executable, *SHELL)
+        screen.tmux("new-session", "-d", "-x", "80", "-y", "24", sys.executable, "-c", SHELL_THAT_HIDES_NO_ELECTION)
         yield screen
         screen.tmux("kill-server")
 
