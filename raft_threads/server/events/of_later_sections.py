@@ -22,15 +22,18 @@ class ConfigurationChanged(Event):
     configuration: Configuration
 
     def words(self) -> Words:
-        in_snapshot = self.index == self.state.last_included_index
-        origin = "from the snapshot" if in_snapshot else f"from entry {self.index}"
+        origin = f"from entry {self.index}"
+        if self.index == self.state.last_included_index:
+            origin = "from the snapshot" if self.index else "with which it started"
         if self.configuration.is_joint:
             why, rule = "Decisions now need a majority of C_old and a majority of C_new.", "S6.4"
         else:
             why, rule = "A server uses the latest configuration in its log, committed or not.", "S6.6"
-        sentence = f"uses {configuration_text(self.configuration)}, {origin}"
-        short = f"uses {entry_text.configuration_text(self.configuration)}"
-        return Words(sentence, short, why, rule, size=2, mark="append")
+        servers = entry_text.configuration_text(self.configuration)
+        # Once C_new is committed, its change is over. A new server may get it as the C_old of the next change.
+        is_changing = self.configuration.is_joint or self.index > self.state.commit_index
+        name = configuration_text(self.configuration) if is_changing else f"the configuration {servers}"
+        return Words(f"uses {name}, {origin}", f"uses {servers}", why, rule, size=2, mark="append")
 
 
 @dataclass(frozen=True)
@@ -40,7 +43,7 @@ class CatchUpBegan(Event):
     learners: tuple[str, ...]
 
     def words(self) -> Words:
-        sentence = f"sends its log to {listed(self.learners)}, which cannot vote yet"
+        sentence = f"prepares to send its log to {listed(self.learners)}, which cannot vote yet"
         why = "A new server can't vote until it has caught up."
         return Words(sentence, f"catches up {', '.join(self.learners)}", why, "S6.8", size=2, mark="append")
 
@@ -55,7 +58,8 @@ class CatchUpRoundEnded(Event):
 
     def words(self) -> Words:
         sentence = f"has brought {self.learner} up to date in {self.seconds * 1000:.0f} ms"
-        return Words(sentence, why="A new server has caught up once a round of replication is short.", rule="S6.9")
+        why = "A new server has caught up once a round of replication takes less than an election timeout."
+        return Words(sentence, why=why, rule="S6.9", read="Diss. §4.2.1")
 
 
 @dataclass(frozen=True)
