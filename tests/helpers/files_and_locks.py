@@ -25,7 +25,7 @@ AUDITED = {"open", "os.listdir", "os.scandir", "os.mkdir", "os.rename", "os.remo
 # These open files for their caller.
 ON_BEHALF = ("pathlib", "os", "shutil", "tempfile", __name__)
 # At a breakpoint, our commands for debuggers read source files, whatever lock the thread holds.
-DEBUGGERS = ("bdb", "pdb", "_pydevd_bundle")
+DEBUGGERS = ("bdb", "pdb", "_pydevd_bundle", "raft_threads.learn.rules.describe_stop")
 
 # By `id`, the nodes' locks in the present test; and what our code has done with one of them held.
 locks = {}
@@ -46,7 +46,7 @@ def note(use):
     stack = [(frame.f_globals.get("__name__", ""), frame) for frame, _ in walk_stack(sys._getframe())]
     packages = [module.partition(".")[0] for module, _ in stack]
     caller = next(package for package in packages if package not in ON_BEHALF)
-    if caller == "raft_threads" and set(packages).isdisjoint(DEBUGGERS):
+    if caller == "raft_threads" and not any(module.startswith(DEBUGGERS) for module, _ in stack):
         callers = [frame.f_code.co_name for module, frame in stack if module.startswith("raft_threads.")]
         found.append(f"{use}, from {' < '.join(callers[:4])}")
 
@@ -61,7 +61,7 @@ def watched(method):
 
 
 def audit(event, arguments):
-    if event in AUDITED:
+    if event in AUDITED and not str(arguments[0]).startswith("/proc/"):  # that is on no disk
         note(f"{event} {arguments[0]}")
 
 

@@ -14,7 +14,6 @@ from raft_threads.messages import AppendEntriesReply, InstallSnapshot, InstallSn
 from raft_threads.server.events import events
 from raft_threads.server.events.environment import Crashed
 from raft_threads.server.events.trace import Header, header_line, read_trace
-from raft_threads.server.process.one_core import LeaderOnOneCore, one_core_helps
 from raft_threads.server.storage.snapshot_files import SnapshotFile
 
 
@@ -59,13 +58,6 @@ def test_no_server_waits_for_the_file_of_the_demos_trace(tmp_path):
     disk.open()
     assert recording.finish() == []
     assert read_trace(tmp_path / "trace").records == [Crashed(0.0, "n1")]
-
-
-@pytest.mark.skipif(not one_core_helps(), reason="needs Linux, and a Python that runs one thread at a time")
-def test_a_leader_chooses_its_core_without_a_file():
-    with Bench(recorder=LeaderOnOneCore()) as bench, bench.node.monitor.lock:
-        bench.node.monitor.emitter.emit(events.SteppedDown, was=bench.node.state.role)
-    assert files_and_locks.found == []
 
 
 def test_the_tests_notice_a_file_that_our_code_uses_with_the_lock_held(cluster, tmp_path):

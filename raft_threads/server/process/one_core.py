@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import random
 import sys
-import threading
+from contextlib import suppress
 from typing import Optional
 
 from raft_threads.server.events.events import BecameLeader, Event, EventKinds, SteppedDown
@@ -40,8 +40,8 @@ class LeaderOnOneCore:
         chosen = {random.choice(list(self._cores))} if leads else self._cores
         if leads:
             self._may_change_policy = has_default_policy()
-        for thread in threading.enumerate():
-            if thread.native_id is not None:  # otherwise it is just starting
-                use_cores(thread.native_id, chosen)
+        with suppress(OSError):  # no file descriptor is free; the server works on any core
+            for thread in os.listdir("/proc/self/task"):  # the kernel's own list: this waits for no disk
+                use_cores(int(thread), chosen)
                 if self._may_change_policy:
-                    take_long_turns(thread.native_id, leads)
+                    take_long_turns(int(thread), leads)
