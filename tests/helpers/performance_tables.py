@@ -61,7 +61,7 @@ def serve(name, addresses, directory, pipe, variant):
     for function in WITHOUT.get(variant, ()):
         setattr(one_core, function, lambda thread, choice: None)
     if variant == "one condition":
-        monitor.Monitor._sleepers_with_work = lambda self: [worker for worker in self.workers if worker.sleeps_until]
+        monitor.Monitor.sleepers_with_work = lambda self: [worker for worker in self.workers if worker.sleeps_until]
     freeze_survivors()
     stopwatch = Stopwatch()
     observers = [one_core.LeaderOnOneCore(), *[stopwatch] * (variant == "timed")]
