@@ -8,7 +8,7 @@ from raft_threads.learn.simulation.disk import DiskBehaviour
 from raft_threads.learn.simulation.network import Weather
 from raft_threads.learn.simulation.policies import MILLISECOND
 from raft_threads.learn.simulation.timings import PATIENT
-from raft_threads.messages import AppendEntries
+from raft_threads.messages import AppendEntries, InstallSnapshot
 from raft_threads.server.events import events
 from raft_threads.server.options import SERVER_OPTIONS, Options
 from raft_threads.timing import Timing
@@ -44,7 +44,9 @@ def slowed_cluster(simulated, seed):
 
 
 @pytest.mark.parametrize("slow_part", SLOW_PARTS)
-@pytest.mark.parametrize("scale, heartbeat", [(1, None), (10, None), (10, 0.05), (100, None), (100, 0.05)])
+@pytest.mark.parametrize(
+    "scale, heartbeat", [(1, None), (10, None), (10, 0.05), (100, None), (100, 0.05), (2000, None)]
+)
 def test_a_cluster_does_all_its_work_at_any_multiple_of_the_papers_times(slowed, scale, heartbeat, slow_part):
     cluster = slowed(scale, slow_part, heartbeat)
     first = cluster.wait_for_leader()
@@ -126,17 +128,51 @@ def test_a_lost_request_is_soon_sent_again_however_long_the_outage_was(simulated
     assert cluster.terms_of("n3") == cluster.terms_of("n1")
 
 
-def test_a_leader_is_as_impatient_as_before_once_a_slow_spell_is_over(cluster):
+@pytest.mark.parametrize("seconds", [20.0, 20.2, 20.4])
+def test_it_is_also_soon_sent_again_just_after_a_very_late_reply(cluster, seconds):
     cluster.elect("n1")
-    clear, cluster.network.weather = cluster.network.weather, Weather(SECOND, SECOND)
+    cluster.network.hold("n1", "n3")
     cluster.put("x", "1")
-    cluster.network.weather = clear
-    cluster.run_for(10)
-    assert cluster.node("n1").monitor.peers["n2"].patience == PATIENT.rpc_timeout
+    cluster.run_for(seconds)
+    cluster.network.release("n1", "n3")
+    cluster.wait_until_applied_everywhere()
+    cluster.crash("n3")
+    cluster.put("x", "2")
+    cluster.restart("n3")
+    cluster.run_for(PATIENT.rpc_timeout + 0.1)
+    assert cluster.terms_of("n3") == cluster.terms_of("n1")
 
 
-def test_no_heartbeat_overtakes_entries_that_a_test_holds_back_for_some_seconds(cluster):
+def test_no_heartbeat_overtakes_the_entries_that_a_test_holds_back(cluster):
     cluster.network.hold("n1", "n3", lambda message: isinstance(message, AppendEntries) and message.entries)
     cluster.elect("n1")
-    cluster.run_for(9)
+    cluster.run_for(30)
     assert cluster.state("n3").leader_id is None
+
+
+def test_lost_messages_are_not_taken_for_slow_ones(simulated, seed):
+    cluster = simulated(3, timing=Timing(100, 200), seed=seed)
+    peer_thread = cluster.node(cluster.elect("n1")).monitor.peers["n2"]
+    cluster.network.weather = Weather(loss=0.3)
+    for _ in range(100):
+        cluster.run_for(0.25)
+        assert peer_thread.patience == cluster.timing.rpc_timeout
+
+
+def test_a_follower_gets_a_snapshot_although_only_its_chunks_are_slow(simulated):
+    cluster = simulated(3, timing=Timing(30, 60), options=Options(max_chunk_bytes=100))
+    cluster.elect("n1")
+    cluster.isolate("n3")
+    cluster.put("x", "1")
+    cluster.take_snapshot("n1")
+    port = cluster.network.ports["n3"]
+    handle = port._handle_request
+
+    def handle_chunks_slowly(peer, request):
+        cluster.clocks["n3"].sleep(2 if isinstance(request, InstallSnapshot) else 0)
+        return handle(peer, request)
+
+    port.start(handle_chunks_slowly)
+    cluster.heal()
+    cluster.wait_until_applied_everywhere()
+    assert cluster.running["n3"].store.items == {"x": "1"}

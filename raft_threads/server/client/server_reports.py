@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, NamedTuple, Optional
 
-from raft_threads.server.client.leader_requests import Deadline
+from raft_threads.server.client.leader_requests import LONGEST_ATTEMPT_TIMEOUT, Deadline
 from raft_threads.server.network.addresses import Address
 from raft_threads.server.network.client_messages import ServerStatus, StatusRequest, Welcome
 from raft_threads.server.network.connection import CannotConnect, Connect, ConnectionLost
@@ -73,7 +73,7 @@ def ask_stranger(
     address: Address, connect: Connect, request: Message, timeout: float, runtime: Runtime
 ) -> tuple[Optional[Welcome], Message]:
     """Return a server's Welcome, and its answer to `request`. Raises CannotConnect and ConnectionLost."""
-    return _ask_within(timeout / 2, address, connect, request, timeout, runtime)
+    return _ask_within(min(timeout / 2, LONGEST_ATTEMPT_TIMEOUT), address, connect, request, timeout, runtime)
 
 
 def _ask_within(

@@ -11,7 +11,8 @@ import threading
 from collections.abc import Iterator
 from concurrent.futures import Future, wait
 from contextlib import contextmanager
-from typing import Optional
+from functools import partial
+from typing import Callable, Optional
 
 from raft_threads.server.network.addresses import Address
 from raft_threads.server.network.sockets import hang_up
@@ -24,19 +25,19 @@ CHECK_STOP_EVERY = 0.3
 
 
 class Interruption:
-    """Ends the attempts to connect when a server stops. On a slow network, they may take many seconds."""
+    """Ends a server's attempts to connect when it stops. On a slow network, they may take many seconds."""
 
     def __init__(self) -> None:
         self._guard = threading.Lock()  # guards the two below
         self._has_come = False
-        self._handshakes: set[socket.socket] = set()
+        self._hang_ups: list[Callable[[], None]] = []
 
     def interrupt(self) -> None:
         """Make all attempts fail, also later ones."""
         with self._guard:
             self._has_come = True
-            for connected in self._handshakes:
-                hang_up(connected)
+            for end in self._hang_ups:
+                end()
 
     def next_wait(self, deadline: float) -> float:
         """Return how many seconds to wait before asking again. Raises OSError after `interrupt`."""
@@ -46,19 +47,25 @@ class Interruption:
     @contextmanager
     def of_handshake(self, connected: socket.socket) -> Iterator[None]:
         """Let `interrupt` hang up during the block. That needs a duplicate, because TLS takes the socket itself."""
-        with connected.dup() as duplicate:
-            with self._guard:
-                self._handshakes.add(duplicate)
-                if self._has_come:
-                    hang_up(duplicate)
+        with connected.dup() as duplicate, self.calling(partial(hang_up, duplicate)):
             try:
                 yield
             except OSError:
                 self._check()  # or the broken handshake would be blamed on the key
                 raise
-            finally:
-                with self._guard:
-                    self._handshakes.remove(duplicate)
+
+    @contextmanager
+    def calling(self, end: Callable[[], None]) -> Iterator[None]:
+        """Call `end` if the interruption comes during the block, or has come before."""
+        with self._guard:
+            self._hang_ups.append(end)
+            if self._has_come:
+                end()
+        try:
+            yield
+        finally:
+            with self._guard:
+                self._hang_ups.remove(end)
 
     def _check(self) -> None:
         if self._has_come:

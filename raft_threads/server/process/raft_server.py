@@ -89,7 +89,9 @@ class RaftServer:
             self.listens_at = transport.listens_at
             wrapped = wrap_transport(transport)
             # We can't know how another transport finds its peers, so we try new addresses only for our own.
-            probe = AddressProbe(cluster, identity, key).accepts if wrapped is transport else None
+            probe = (
+                AddressProbe(cluster, identity, key, transport.interruption).accepts if wrapped is transport else None
+            )
             self.node: Node = InterruptibleNode(
                 server,
                 Configuration() if join else configuration_at(addresses),
