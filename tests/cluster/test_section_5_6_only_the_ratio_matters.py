@@ -128,7 +128,7 @@ def test_a_lost_request_is_soon_sent_again_however_long_the_outage_was(simulated
     assert cluster.terms_of("n3") == cluster.terms_of("n1")
 
 
-@pytest.mark.parametrize("seconds", [20.0, 20.2, 20.4])
+@pytest.mark.parametrize("seconds", [20, 35])
 def test_it_is_also_soon_sent_again_just_after_a_very_late_reply(cluster, seconds):
     cluster.elect("n1")
     cluster.network.hold("n1", "n3")
@@ -138,6 +138,7 @@ def test_it_is_also_soon_sent_again_just_after_a_very_late_reply(cluster, second
     cluster.wait_until_applied_everywhere()
     cluster.crash("n3")
     cluster.put("x", "2")
+    cluster.run_for(1)
     cluster.restart("n3")
     cluster.run_for(PATIENT.rpc_timeout + 0.1)
     assert cluster.terms_of("n3") == cluster.terms_of("n1")
