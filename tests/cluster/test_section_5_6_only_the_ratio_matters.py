@@ -104,6 +104,9 @@ def test_a_roll_call_waits_for_a_server_that_is_far_away(slowed):
     cluster = slowed(200)
     leader = cluster.wait_for_leader()
     cluster.put("x", "1", via=leader)
+    slow, cluster.network.weather = cluster.network.weather, Weather()
+    cluster.run_for(cluster.timing.election_timeout_min)  # quick replies in between don't make the leader forget
+    cluster.network.weather = slow
     removed = next(server for server in cluster.members() if server != leader)
     assert removed not in cluster.remove(removed)
 

@@ -12,7 +12,7 @@ from raft_threads import membership, reads
 from raft_threads.configuration import Configuration, Member, Members
 from raft_threads.messages import AppendEntries
 from raft_threads.server.monitor import Monitor
-from raft_threads.server.peer_thread import bare_heartbeat, longest_patience
+from raft_threads.server.peer_thread import bare_heartbeat
 from raft_threads.state import Role, State
 
 # For how many seconds a server may be silent before it counts as down, unless the network or a disk is slow.
@@ -39,8 +39,9 @@ def roll_call(monitor: Monitor, is_enough: Callable[[set[str]], bool], deadline:
     def is_over() -> bool:
         return state.role is not Role.LEADER or is_enough(answering())
 
-    stretch = longest_patience(monitor) / monitor.timing.rpc_timeout  # 1, unless a peer has been slow (§5.6)
-    monitor.wait_until(is_over, min(deadline, monitor.now() + stretch * ROLL_CALL_TIMEOUT))
+    # Where answers have been slow, the next ones may be much slower still, up to an election timeout (§5.6).
+    for_slow_peers = min(20 * monitor.longest_round_trip, monitor.timing.election_timeout_min)
+    monitor.wait_until(is_over, min(deadline, monitor.now() + max(ROLL_CALL_TIMEOUT, for_slow_peers)))
     return answering()
 
 
