@@ -11,7 +11,7 @@ from raft_threads.learn.checks.facts import Finding
 from raft_threads.learn.checks.states import ServerState
 from raft_threads.learn.rules import RULES
 from raft_threads.learn.your_raft.verdicts import Verdict
-from raft_threads.server.events.sentences import listed
+from raft_threads.server.events.sentences import counted, listed
 
 # Rules that count servers.
 MAJORITIES = ("F2.Candidates.2", "F2.Leaders.4")
@@ -103,6 +103,10 @@ def on_gaps(verdict: Verdict) -> Iterator[tuple[str, str]]:
             "damaged",
             f"{verdict.damaged}: this state is not valid JSON, and was skipped. Print each state with a single write.",
         )
+    if ignored := verdict.states.ignored:
+        were = "was" if len(ignored) == 1 else "were"
+        text = f"{ignored[0]}: {counted(len(ignored), 'state')} from here on {were} ignored, "
+        yield "late", f"{text}as a server of the run before may print late. To be sure, check this run by itself."
     if verdict.findings and verdict.findings[0].lacks_a_line:
         text = f"If a line is missing near {verdict.findings[0].later.place} (a gap), that step may be right. "
         yield "gap", f"{text}Print and flush each change before a message leaves."

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from itertools import chain, islice, takewhile
-from typing import Any, Optional
+from typing import Any, Callable, Optional
 
 from raft_threads.learn.checks.states import CANDIDATE, FOLLOWER, LEADER, UNKNOWN, Entry, ServerState
 from raft_threads.learn.your_raft.read_printed_lines import BadLines, Line, Place
@@ -23,12 +23,20 @@ _NAME_THE_ROLES = (
 class StatesOfLines:
     """The states of one run. `servers` are all that are known so far; `first_index` is that of a log's first entry."""
 
-    def __init__(self, lines: Iterable[Line], roles: Optional[list[str]] = None, is_first: bool = True) -> None:
-        """`roles` are the names of roles that are printed as numbers. `is_first`: no other run has ended before."""
+    def __init__(
+        self,
+        lines: Iterable[Line],
+        roles: Optional[list[str]] = None,
+        is_first: bool = True,
+        old_leaders: Collection[tuple[int, str]] = (),
+    ) -> None:
+        """`roles` are the names of roles that are printed as numbers. `is_first`: no other run has ended before.
+
+        `old_leaders` are the servers that may have led in the run before, each after its term.
+        """
         rest = iter(lines)
         beginning = list(islice(rest, BEGINNING))
-        self._lines = chain(beginning if is_first else without_the_run_before(beginning), rest)
-        self._roles = roles
+        self._roles, self._old_leaders = roles, old_leaders
         # A test of MIT's labs prints its title after the first states.
         self.run_name = beginning[-1].run_name if beginning else ""
         # Servers by their names in small letters, and by what was printed.
@@ -37,6 +45,10 @@ class StatesOfLines:
         for line in beginning:
             self._name(line.fields["server"])
         self._has_server_0 = "s0" in self._names
+        kept = beginning if is_first else without_the_run_before(beginning, self._shows_new_leader)
+        self._lines = chain(kept, rest)
+        # The states that we take for late ones of the run before.
+        self.ignored = sorted({line.place for line in beginning} - {line.place for line in kept})
         # The file into which each server prints, and those that it has left.
         self._printing: dict[str, str] = {}
         self._left: set[tuple[str, str]] = set()
@@ -69,7 +81,7 @@ class StatesOfLines:
             log = self.logs.read(server, fields["log"] or [], self.first_index if first is None else first, place)
         return ServerState(
             server,
-            whole_number(fields, "term", place) or 0,
+            _term_in(line),
             self._role(fields.get("role"), place),
             self._vote(fields.get("voted_for")),
             whole_number(fields, "commit_index", place),
@@ -81,6 +93,10 @@ class StatesOfLines:
             place=place,
             first_index=first,
         )
+
+    def _shows_new_leader(self, line: Line) -> bool:
+        leads = self._role(line.fields.get("role"), line.place) == LEADER
+        return leads and (_term_in(line), self._name(line.fields["server"])) not in self._old_leaders
 
     def _first_index_in(self, line: Line) -> Optional[int]:
         """Return where a line's log begins, if its first_index or its entries say so."""
@@ -306,7 +322,9 @@ def first_index_by_commit(line: Line) -> Optional[int]:
     return fits[0] if len(fits) == 1 else None
 
 
-def without_the_run_before(lines: list[Line]) -> list[Line]:
+def without_the_run_before(
+    lines: list[Line], shows_new_leader: Callable[[Line], bool] = lambda line: False
+) -> list[Line]:
     """Leave out what servers of the run before have printed late: a new server begins in term 0."""
     begins: dict[str, int] = {}
     terms: dict[str, Any] = {}
@@ -324,15 +342,28 @@ def without_the_run_before(lines: list[Line]) -> list[Line]:
             begins.setdefault(server, position)
         terms[server] = term
     lines = [line for position, line in enumerate(lines) if position >= begins.get(str(line.fields["server"]), 0)]
-    return _without_terms_before_the_first_election(lines)
+    return _without_terms_before_the_first_election(lines, shows_new_leader)
 
 
-def _without_terms_before_the_first_election(lines: list[Line]) -> list[Line]:
+def _without_terms_before_the_first_election(lines: list[Line], shows_new_leader: Callable[[Line], bool]) -> list[Line]:
     """Leave out what a killed server has printed after its successor's first line: only an election begins a term."""
     if not lines or lines[0].fields["term"] != 0:
         return lines
     election = next((position for position, line in enumerate(lines) if _is_in_first_election(line)), 0)
+    # A slow server may print term 1 late. Then a leader that the run before didn't have shows an earlier election.
+    won = {_term_in(line) for line in lines[:election] if shows_new_leader(line) and not _falls_back(line, lines)}
+    election = next((position for position, line in enumerate(lines) if _term_in(line) in won), election)
     return [line for line in lines[:election] if line.fields["term"] == 0] + lines[election:]
+
+
+def _falls_back(line: Line, lines: list[Line]) -> bool:
+    """Return whether a server of the same name prints an earlier term after `line`, as a successor does."""
+    own = (later for later in lines[lines.index(line) :] if later.fields["server"] == line.fields["server"])
+    return any(_term_in(later) < _term_in(line) for later in own)
+
+
+def _term_in(line: Line) -> int:
+    return whole_number(line.fields, "term", line.place) or 0
 
 
 def _is_in_first_election(line: Line) -> bool:

@@ -79,14 +79,16 @@ def verdicts(
     """Yield a verdict for each run. `size` is how many servers the cluster has. Raises BadLines and OSError."""
     is_any_wrong = False
     needs_first_index = ""
+    old_leaders: set[tuple[int, str]] = set()
     for number, (_, lines) in enumerate(groupby(reader.lines(), key=lambda line: line.run)):
         first = next(lines)
-        states = StatesOfLines(chain([first], lines), roles, is_first=number == 0)
+        states = StatesOfLines(chain([first], lines), roles, is_first=number == 0, old_leaders=old_leaders)
         judge = Judge(exact=False, in_order=reader.in_order, slack=slack)
         verdict = verdict_of(states.run_name, states, judge, size, keep)
         verdict.damaged = reader.damaged.get(first.run)
         is_any_wrong = is_any_wrong or bool(verdict.findings)
         needs_first_index = needs_first_index or verdict.needs_first_index
+        old_leaders = _possible_leaders(judge)
         yield verdict
     if needs_first_index and not is_any_wrong:
         raise BadLines(needs_first_index)
@@ -123,6 +125,14 @@ def first_wrong_run(runs: Iterable[Verdict]) -> Verdict:
             verdict.kept.clear()
     assert shown is not None  # a reader without lines raises BadLines
     return shown
+
+
+def _possible_leaders(judge: Judge) -> set[tuple[int, str]]:
+    """Return each term with its leader. If no line shows one, each of its candidates may still have won."""
+    leaders = judge.facts.leaders
+    undecided = {term: servers for term, servers in judge.votes.candidates.items() if term not in leaders}
+    candidates = {(term, server) for term, servers in undecided.items() for server in servers}
+    return candidates | {(term, state.server) for term, state in leaders.items()}
 
 
 def _others(size: Optional[int], known: int) -> frozenset[str]:

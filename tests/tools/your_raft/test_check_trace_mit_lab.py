@@ -229,6 +229,29 @@ def test_a_server_of_the_failed_test_may_print_once_more_after_its_successor_has
     assert check(*STARTS, late, *FAILED, *next_test).code == 0
 
 
+@pytest.mark.parametrize("first", [[], elects(0, 1, 1), elects(0, 1, 2), elects(0, 1, 7)], ids=range(4))
+def test_two_leaders_are_found_although_a_slow_server_prints_term_1_after_them(check, first):
+    second = [*STARTS, line(0, 2, "leader", 0), line(1, 2, "leader", 1), line(2, 1, "candidate", 2)]
+    said = check(*STARTS, *first, '{"run":"second"}', *second)
+    assert said.code == 1 and "Election Safety is violated" in said.out and "ignored" not in said.out
+
+
+@pytest.mark.parametrize(
+    "first, then",
+    [(elects(0, 1, 2), []), (elects(0, 1, 2)[:2], []), ([], [line(0, 1, "follower", 1)])],
+    ids=["it has led", "it was about to win", "its successor is in an earlier term"],
+)
+def test_a_killed_leaders_late_line_is_ignored_and_the_report_says_so(check, first, then):
+    before = [*STARTS, *first, '{"run":"second"}', *STARTS]
+    said = check(*before, line(0, 2, "leader", 0, [2], 1), *elects(1, 2, 1), *then, *elects(1, 2, 2))
+    assert said.code == 0 and f"all:{len(before) + 1}: 1 state from here on was ignored" in said.out
+
+
+def test_the_report_mentions_late_lines_that_come_before_the_new_servers_first_ones(check):
+    said = check(*STARTS, '{"run":"second"}', *elects(0, 1, 2), *STARTS)
+    assert said.code == 0 and "all:5: 3 states from here on were ignored" in said.out
+
+
 def test_a_term_that_is_lost_just_before_a_test_fails_is_still_wrong(check):
     test = [*STARTS, "Test (3C): persistence ...", *elects(1, 2, 1), *elects(1, 2, 2), STARTS[1], *FAILED]
     said = check(*test, *STARTS, "Test (3C): next ...", *elects(1, 2, 1))
