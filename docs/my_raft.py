@@ -67,6 +67,8 @@ class Server:
                 self.commit_index = len(self.log) - 1
         else:
             self.send(sender, "error", code=11, in_reply_to=body["msg_id"])
+        if self.last_applied < self.commit_index:
+            self.end_step()  # print the new commit_index first, because applying a wrong entry may end the program
         while self.last_applied < self.commit_index:
             self.last_applied += 1
             self.apply(**self.log[self.last_applied])

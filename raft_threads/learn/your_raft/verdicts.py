@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, groupby
 from typing import Optional
 
 from raft_threads.learn.checks.facts import Finding
 from raft_threads.learn.checks.judge import Judge
-from raft_threads.learn.checks.states import ServerState
+from raft_threads.learn.checks.states import FOLLOWER, ServerState
 from raft_threads.learn.your_raft.half_steps import WholeSteps
 from raft_threads.learn.your_raft.hidden_snapshots import HiddenSnapshots
 from raft_threads.learn.your_raft.read_printed_lines import BadLines, Place, Reader
@@ -24,6 +25,8 @@ class Verdict:
         self.count = 0
         self.servers: set[str] = set()
         self.lifetimes = Lifetimes()
+        # How often a follower's commit_index has risen, by whether that step has also changed what the follower saves.
+        self.follower_commits: Counter[bool] = Counter()
         # The first state that could not be read.
         self.damaged: Optional[Place] = None
         # What to tell the user if findings were withdrawn because a snapshot would explain them.
@@ -43,6 +46,9 @@ class Verdict:
         self.count += 1
         self.servers.add(state.server)
         self.lifetimes.see(self.count, state)
+        before = self.judge.facts.latest.get(state.server, state)
+        if state.role == FOLLOWER and (state.commit_index or 0) > (before.commit_index or 0):
+            self.follower_commits[_saved_in(state) != _saved_in(before)] += 1
         self.add(self.judge.see(state))
 
     def add(self, findings: Sequence[Finding]) -> None:
@@ -62,6 +68,10 @@ class Verdict:
                     f"{state.place}: the log of {state.server} loses entries, either to a snapshot or by mistake; "
                     'to have logs checked from there on, print "first_index", the index of the first entry in "log"'
                 )
+
+
+def _saved_in(state: ServerState) -> tuple[object, ...]:
+    return state.term, state.voted_for, state.log, state.first_index
 
 
 def causes_first(finding: Finding) -> tuple[int, bool, bool]:

@@ -113,6 +113,19 @@ def test_without_a_time_a_slow_program_gets_every_fault(tmp_path: Path) -> None:
     assert said.code == 0 and "Nothing is wrong in this run: 10 faults" in said.out and "--time" not in said.out, said
 
 
+def test_a_program_that_prints_no_line_where_a_follower_commits_is_told_so(tmp_path: Path) -> None:
+    only_if_saved = 'if self.role == "leader" or not self.shown or state["log"] != self.shown["log"]: print('
+    said = check_virtually(
+        Variant({"print(json.dumps(state)": f"{only_if_saved}json.dumps(state)"}), tmp_path, "--time=0"
+    )
+    assert said.code == 0 and "Not checked:\n   followers' commits after a heartbeat" in said.out, said
+
+
+def test_my_raft_prints_a_commit_before_it_applies_the_entry(tmp_path: Path) -> None:
+    check_virtually(Variant({}), tmp_path, "--time=0")
+    assert re.search(r'"commit_index": [1-9]\d*, "last_applied": 0', (tmp_path / "run.log").read_text("utf-8"))
+
+
 def test_a_single_server_needs_no_other(tmp_path: Path) -> None:
     said = check_virtually(SOUND["one server"], tmp_path, "--time=2")
     assert (said.code, said.err) == (0, "") and "kill -9: n1" in said.out and "(--servers 3)" in said.out

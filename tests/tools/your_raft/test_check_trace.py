@@ -209,14 +209,12 @@ def test_a_trace_of_our_own_servers_is_judged(tmp_path: Path, capsys: pytest.Cap
 # Files, runs, and odd input
 
 
-def test_the_answer_says_what_the_run_has_not_tried_and_which_fields_are_missing(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_the_answer_says_which_fields_are_missing(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     file = tmp_path / "short.jsonl"
     file.write_text('starting\n{"server":1,"term":1}\n{"server":2,"term":1}\n', encoding="utf-8")
     code, said = check(capsys, file)
     assert code == 0
-    for part in ("   a restart\n", "   a second leader (", "   votes: print voted_for\n", "1 line without a state"):
+    for part in ("   leaders: print role\n", "   votes: print voted_for\n", "1 line without a state"):
         assert part in said
 
 
@@ -232,7 +230,7 @@ def test_each_run_in_a_file_is_judged_by_itself(tmp_path: Path, capsys: pytest.C
 
 
 def test_several_sound_runs_are_summed_up(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    """Only the second run commits, and only the third one has a second leader."""
+    """Only the second run commits, and no run has a second server that could lead."""
     elects = printed({"role": "follower"}, {"role": "candidate"}, {})
     commits = printed({"log": []}, {}, {"commit_index": 1})
     changes = printed({}, {"role": "follower", "term": 2}, {"role": "candidate", "term": 3}, {"term": 3})
@@ -243,6 +241,7 @@ def test_several_sound_runs_are_summed_up(tmp_path: Path, capsys: pytest.Capture
     assert "They had 4 leaders, 1 committed entry, 0 repaired logs\n" in said
     untried = said.partition("They have not tried:\n")[2].partition("\n\n")[0]
     assert [line.split("(")[0].strip() for line in untried.splitlines()] == [
+        "a second leader",
         "a restart",
         "a follower with entries that the leader doesn't have",
     ]

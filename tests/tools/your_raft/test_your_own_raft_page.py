@@ -161,6 +161,12 @@ func main() {
 COMPILED = ("java", "rust", "cpp", "go")
 
 
+@pytest.mark.parametrize("language", PROGRAMS)
+def test_the_function_for_each_language_asks_for_a_line_wherever_commit_index_rises(language: str) -> None:
+    (show,) = (box for name, box in PAGE.boxes if name == language)
+    assert "rises, before applying" in show.splitlines()[0]
+
+
 @pytest.mark.parametrize(
     "language",
     [

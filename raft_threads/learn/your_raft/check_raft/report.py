@@ -22,7 +22,7 @@ from raft_threads.learn.your_raft.check_raft.stale_reads import who_answered
 from raft_threads.learn.your_raft.check_raft.trace_of_run import write_trace
 from raft_threads.learn.your_raft.check_raft.traffic import KILLED, SENT, Step
 from raft_threads.learn.your_raft.report_broken_rule import Mistake, broken, mistake_of, notes, points, read_again
-from raft_threads.learn.your_raft.report_what_was_tried import NEEDED
+from raft_threads.learn.your_raft.report_what_was_tried import NEEDED, unseen_commits
 from raft_threads.server.events.sentences import counted, listed
 
 # The notes of check-trace that guess at restarts and at names. Here, both are known.
@@ -94,7 +94,10 @@ class Result:
         fields, judge = self._verdicts[0].states.fields, self._verdicts[-1].judge
         if self._cluster.record.printed:
             needed = {**NEEDED, "role": "leaders: print role as a word"}
-            return [text for field, text in needed.items() if field not in fields]
+            missing = [text for field, text in needed.items() if field not in fields]
+            if len(self._cluster.names) > 1:
+                missing += unseen_commits(self._verdicts[0].follower_commits, fields)
+            return missing
         votes = [vote for term in judge.votes.votes.values() for vote in term.values() if vote.voted_for != vote.server]
         unknown = "votes, " * (not votes) + "leaders, " * (not judge.facts.leaders)
         advice = f'print states, with "log", on standard error ({page("your-own-raft.md")})'
