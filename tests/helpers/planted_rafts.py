@@ -223,6 +223,49 @@ DIALECTS = {
     },
 }
 
+# The clock of Maelstrom's tutorial: elections after 2 to 4 s, a heartbeat a second, and new entries every 50 ms. A
+# leader steps down after 2 s without a reply.
+SLOW_SERVER = """
+class Server(Server):
+    def __init__(self, node_id, node_ids):
+        super().__init__(node_id, node_ids)
+        self.heard, self.sent = 0, {}
+
+    def time_out(self):
+        now = time.monotonic()
+        if self.role != "leader":
+            self.sent = dict.fromkeys(self.others, -1)
+        elif now > self.heard + 2:
+            self.role = "follower"
+            return self.reset_timer()
+        super().time_out()
+        requests = [each["dest"] for each in self.outbox if each["body"]["type"] == "append_entries"]
+        self.sent.update(dict.fromkeys(RESTARTED, now))
+
+    def send(self, to, type, **fields):
+        if type != "append_entries" or fields["entries"] or time.monotonic() > self.sent[to] + 1:
+            super().send(to, type, **fields)
+
+    def receive(self, sender, body):
+        if body["type"].endswith("_reply"):
+            self.heard = time.monotonic()
+        super().receive(sender, body)
+
+
+"""
+# Whose heartbeat timers start again when the leader has sent `requests`.
+HEARTBEAT_TIMERS = {"one for all followers": "self.others if requests else []", "one for each follower": "requests"}
+
+
+def slow_raft(timers: str, variant: Variant) -> Variant:
+    """Return the variant with that clock, and with these heartbeat timers. It neither prints nor saves its state."""
+    changes = {
+        "if state != self.shown:": "if False:",
+        "uniform(0.15, 0.3)": "uniform(2, 4)",
+        "def watch_timer": SLOW_SERVER.replace("RESTARTED", HEARTBEAT_TIMERS[timers]) + "def watch_timer",
+    }
+    return variant._replace(changes={**variant.changes, **changes})
+
 
 def check_raft(folder: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
     """Run the command in `folder`."""

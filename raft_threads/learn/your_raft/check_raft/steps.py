@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from typing import Callable, NoReturn
 
 from raft_threads.learn.checks.histories import CAS, READ, WRITE
@@ -11,7 +11,8 @@ from raft_threads.learn.checks.states import LEADER
 from raft_threads.learn.your_raft.check_raft.cluster import Cluster
 from raft_threads.learn.your_raft.check_raft.explain_stall import explain_stall, is_catching_up
 from raft_threads.learn.your_raft.check_raft.server_process import NotJudged
-from raft_threads.learn.your_raft.check_raft.traffic import Message
+from raft_threads.learn.your_raft.check_raft.traffic import ARRIVED, Message
+from raft_threads.messages import AppendEntries
 
 # A majority has served clients when it has executed so many writes.
 ENOUGH = 3
@@ -44,6 +45,22 @@ class Steps:
     def followers(self) -> list[str]:
         return random.sample([name for name in self._names if name != self.leader()], len(self._names) - 1)
 
+    def has_leader_in(self, servers: Collection[str]) -> bool:
+        """Return whether messages show a leader, and the newest one is among these servers."""
+        return bool(self.terms(LEADER)) and self.leader() in servers
+
+    def make_a_majority(self, replies: Iterable[Message]) -> bool:
+        """Return whether a server is a majority together with the senders of its replies of one term."""
+        senders: dict[tuple[str, int], set[str]] = {}
+        for reply in replies:
+            senders.setdefault((reply.receiver, reply.term), set()).add(reply.sender)
+        return any(len(each) >= len(self._names) // 2 for each in senders.values())
+
+    def append_entries_since(self, start: int, what: str = ARRIVED) -> list[Message]:
+        """Return the AppendEntries that have arrived, or were SENT, since the run's traffic had `start` steps."""
+        messages = (step.message for step in self._record.traffic[start:] if step.what == what)
+        return [message for message in messages if message.asks(AppendEntries)]
+
     def cut_off(self, minority: list[str], remark: str = "") -> list[str]:
         """Partition the network in two, and return the majority."""
         majority = [name for name in self._names if name not in minority]
@@ -54,7 +71,7 @@ class Steps:
     def replace_leader(self, remark: str = "") -> list[str]:
         """Disconnect the leader. Return the others as soon as one of them leads."""
         majority = self.cut_off([self.leader()], remark)
-        self.await_election(lambda: self._cluster.served or (self.terms(LEADER) and self.leader() in majority))
+        self.await_election(lambda: self._cluster.served or self.has_leader_in(majority))
         return majority
 
     def cut_all(self) -> None:
@@ -68,25 +85,26 @@ class Steps:
         """Wait for a moment that may never show: the program may ask for pre-votes, or have unknown messages."""
         return self._cluster.run_until(is_done, elections * self.election_time)
 
-    def await_election(self, is_done: Callable[[], object]) -> None:
-        self.wait_for(is_done, 3)
+    def await_election(self, is_done: Callable[[], object]) -> bool:
+        return self.wait_for(is_done, 3)
 
     def wait(self, elections: float) -> None:
         self.wait_for(lambda: False, elections)
 
-    def write_at(self, server: str) -> None:
-        """Send a server one write, and wait for the answer."""
+    def write_at(self, server: str) -> bool:
+        """Send a server one write, and wait for the answer. Return whether the write was executed."""
         client, write = self._cluster.ask_now(server, WRITE)
         self.wait_for(lambda: not self._cluster.clients.request_of(client, write["msg_id"]), 1)
+        return any(body is write for _, body in self._cluster.served)
 
-    def await_own_entry(self, leader: str, at: Collection[str] = ()) -> None:
+    def await_own_entry(self, leader: str, at: Collection[str] = ()) -> bool:
         """Wait until a held reply, of any follower or of one `at` these, confirms an entry of the leader's term."""
 
         def is_there() -> bool:
             replies = (each for each in self._cluster.held() if each.receiver == leader)
             return any(confirms_own_entry(each) and (not at or each.sender in at) for each in replies)
 
-        self.wait_for(is_there, 1)
+        return self.wait_for(is_there, 1)
 
     def start(self) -> None:
         for name in self._names:
