@@ -63,8 +63,19 @@ def keep_only(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
 def test_a_stale_read_is_found_although_heartbeats_are_rare_and_the_leader_steps_down(
     timers: str, tmp_path: Path
 ) -> None:
-    runs = [check_virtually(slow_raft(timers, MISTAKES["a stale read"]), tmp_path, seed=seed) for seed in range(5)]
-    assert sum(rule_named(said.out) == "S8.8" for said in runs) >= 4
+    """The run has time for only one attempt."""
+    stale = slow_raft(timers, MISTAKES["a stale read"])
+    runs = [check_virtually(stale, tmp_path, "--time=25", seed=seed) for seed in range(10)]
+    assert sum(rule_named(said.out) == "S8.8" for said in runs) >= 9
+
+
+def test_a_read_that_the_old_leader_answers_is_not_taken_for_the_end_of_an_election(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    keep_only("the next leader disconnected before the first one is repaired", monkeypatch)
+    said = check_virtually(slow_raft("one for each follower", MISTAKES["a stale read"]), tmp_path)
+    first, second = re.findall(r"partition: (n\d) ", said.out)[:2]
+    assert first != second, said
 
 
 @pytest.mark.parametrize("name", OUT_OF_REACH)

@@ -69,6 +69,7 @@ class Cluster:
         self.clients, self.messages = Clients(), Messages()
         self.delay, self.pace = DELAY, PACE
         self.clients_pause = False
+        self.is_lossy = True
         # By server: what clients ask of it, if not all OPERATIONS.
         self.operations: dict[str, Sequence[str]] = {}
         # While there are keys here, clients only read them.
@@ -251,7 +252,7 @@ class Cluster:
         message = packet.message
         if self.holds is not None and self.holds(message):
             self._held.append(packet)
-        elif (message.sender, message.receiver) in self._cut or random.random() < LOST:
+        elif (message.sender, message.receiver) in self._cut or (self.is_lossy and random.random() < LOST):
             self._lose(message)
         else:
             self._deliver(packet)

@@ -259,6 +259,7 @@ class Faults:
         late = self._steps.followers()[: (len(self._names) - 1) // 2]
         # With equal logs, any follower can win, and the leader has nothing to send again in place of its heartbeats.
         cluster.clients_pause = True
+        cluster.is_lossy = False  # with a bare majority and rare heartbeats, one lost reply makes a leader step down
         self._steps.wait(1 / 2)
         cluster.holds = lambda message: message.sender in late
         self._steps.wait(1)
@@ -280,6 +281,7 @@ class Faults:
             cluster.ask_now(self._steps.leader(), WRITE)
         is_outdated = self._steps.await_election(has_written)
         cluster.ask_now(old, READ)
+        cluster.is_lossy = True
         start = len(self._record.traffic)
         # Only its next heartbeat shows that it had not stepped down by then.
         still_leads = self._steps.wait_for(

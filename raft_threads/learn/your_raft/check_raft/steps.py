@@ -71,7 +71,8 @@ class Steps:
     def replace_leader(self, remark: str = "") -> list[str]:
         """Disconnect the leader. Return the others as soon as one of them leads."""
         majority = self.cut_off([self.leader()], remark)
-        self.await_election(lambda: self._cluster.served or self.has_leader_in(majority))
+        served = self._cluster.served  # the old leader may still answer reads, so only the others' answers count
+        self.await_election(lambda: any(name in majority for name, _ in served) or self.has_leader_in(majority))
         return majority
 
     def cut_all(self) -> None:
