@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 from planted_rafts import (
+    COUNTS_OLD_REPLIES,
     DIALECTS,
     FORWARDS,
     HEARTBEAT_TIMERS,
@@ -95,6 +96,17 @@ def test_a_fault_counts_as_tried_if_its_second_attempt_succeeds(
     monkeypatch.setattr(Faults, "_any_half", lambda self: outcomes.pop(0))
     keep_only("any half disconnected", monkeypatch)
     assert "any half" not in untried_in(check_virtually(SOUND["never meant to restart"], tmp_path)) and not outcomes
+
+
+@pytest.mark.soak
+@pytest.mark.timeout(600)
+def test_old_replies_count_only_if_they_would_mislead_the_leader(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """So a leader that believes them is found, or else the fault is listed. Only a lost message may save it."""
+    keep_only("a leader that is elected again, and gets old replies", monkeypatch)
+    runs = [check_virtually(without_states(COUNTS_OLD_REPLIES), tmp_path, seed=seed) for seed in range(50)]
+    assert sum(said.code == 0 and "did not show" not in said.out for said in runs) <= 2
 
 
 def test_no_attempt_begins_after_the_time_is_up(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

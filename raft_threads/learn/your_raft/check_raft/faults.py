@@ -348,14 +348,17 @@ class Faults:
         cluster.holds = lambda message: message.asks(RequestVote) and message.sender != old
         cluster.cut([new, *partners], [old, *voters])
         leads_again = self._steps.wait_for(lambda: self._steps.leader() == old, 6)
-        replying = {each.sender for each in cluster.held() if each.accepts_entries() and each.receiver == old}
+        # An old reply can mislead it only about the indexes of the entries that it will append now.
+        replies = [each for each in cluster.held() if each.accepts_entries()]
+        end = max((_last_index(each) for each in replies if each.sender == old), default=0)
+        misleading = {each.sender for each in replies if each.receiver == old and _last_index(each) > end}
         # It keeps one follower. With five servers, only the old replies would make a majority of that.
         cluster.holds, cluster.clients_pause = None, False
         cluster.cut([old, voters[0]], [new, *partners, *voters[1:]])
         cluster.release(Message.accepts_entries)
         cluster.lose_held()
         self._steps.wait(1)
-        return is_repaired and leads_again and replying >= set(partners)
+        return is_repaired and leads_again and misleading >= set(partners)
 
     def _next_leader(self) -> bool:
         """Two leaders get different entries for the same indexes, as in Fig. 8."""
