@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, groupby
 from typing import Optional
 
 from raft_threads.learn.checks.facts import Finding
 from raft_threads.learn.checks.judge import Judge
-from raft_threads.learn.checks.states import ServerState
+from raft_threads.learn.checks.states import FOLLOWER, ServerState
 from raft_threads.learn.your_raft.half_steps import WholeSteps
 from raft_threads.learn.your_raft.hidden_snapshots import HiddenSnapshots
 from raft_threads.learn.your_raft.read_printed_lines import BadLines, Place, Reader
@@ -24,6 +25,8 @@ class Verdict:
         self.count = 0
         self.servers: set[str] = set()
         self.lifetimes = Lifetimes()
+        # How often a follower's commit_index has risen, by whether that step has also changed what the follower saves.
+        self.follower_commits: Counter[bool] = Counter()
         # The first state that could not be read.
         self.damaged: Optional[Place] = None
         # What to tell the user if findings were withdrawn because a snapshot would explain them.
@@ -43,6 +46,9 @@ class Verdict:
         self.count += 1
         self.servers.add(state.server)
         self.lifetimes.see(self.count, state)
+        before = self.judge.facts.latest.get(state.server, state)
+        if state.role == FOLLOWER and (state.commit_index or 0) > (before.commit_index or 0):
+            self.follower_commits[_saved_in(state) != _saved_in(before)] += 1
         self.add(self.judge.see(state))
 
     def add(self, findings: Sequence[Finding]) -> None:
@@ -64,6 +70,10 @@ class Verdict:
                 )
 
 
+def _saved_in(state: ServerState) -> tuple[object, ...]:
+    return state.term, state.voted_for, state.log, state.first_index
+
+
 def causes_first(finding: Finding) -> tuple[int, bool, bool]:
     """A property is lost because a rule is broken, and a leader commits because of what its match_index says."""
     return finding.number, finding.is_lost, finding.rules[0] != "F2.State.7"
@@ -79,14 +89,16 @@ def verdicts(
     """Yield a verdict for each run. `size` is how many servers the cluster has. Raises BadLines and OSError."""
     is_any_wrong = False
     needs_first_index = ""
+    old_leaders: set[tuple[int, str]] = set()
     for number, (_, lines) in enumerate(groupby(reader.lines(), key=lambda line: line.run)):
         first = next(lines)
-        states = StatesOfLines(chain([first], lines), roles, is_first=number == 0)
+        states = StatesOfLines(chain([first], lines), roles, is_first=number == 0, old_leaders=old_leaders)
         judge = Judge(exact=False, in_order=reader.in_order, slack=slack)
         verdict = verdict_of(states.run_name, states, judge, size, keep)
         verdict.damaged = reader.damaged.get(first.run)
         is_any_wrong = is_any_wrong or bool(verdict.findings)
         needs_first_index = needs_first_index or verdict.needs_first_index
+        old_leaders = _possible_leaders(judge)
         yield verdict
     if needs_first_index and not is_any_wrong:
         raise BadLines(needs_first_index)
@@ -123,6 +135,14 @@ def first_wrong_run(runs: Iterable[Verdict]) -> Verdict:
             verdict.kept.clear()
     assert shown is not None  # a reader without lines raises BadLines
     return shown
+
+
+def _possible_leaders(judge: Judge) -> set[tuple[int, str]]:
+    """Return each term with its leader. If no line shows one, each of its candidates may still have won."""
+    leaders = judge.facts.leaders
+    undecided = {term: servers for term, servers in judge.votes.candidates.items() if term not in leaders}
+    candidates = {(term, server) for term, servers in undecided.items() for server in servers}
+    return candidates | {(term, state.server) for term, state in leaders.items()}
 
 
 def _others(size: Optional[int], known: int) -> frozenset[str]:
