@@ -351,7 +351,8 @@ def _without_terms_before_the_first_election(lines: list[Line], shows_new_leader
         return lines
     election = next((position for position, line in enumerate(lines) if _is_in_first_election(line)), 0)
     # A slow server may print term 1 late. Then a leader that the run before didn't have shows an earlier election.
-    won = {_term_in(line) for line in lines[:election] if shows_new_leader(line) and not _falls_back(line, lines)}
+    leaders = [line for line in lines[:election] if shows_new_leader(line)]
+    won = {_term_in(line) for line in leaders if not _falls_back(line, lines) and not _has_no_start(line, lines)}
     election = next((position for position, line in enumerate(lines) if _term_in(line) in won), election)
     return [line for line in lines[:election] if line.fields["term"] == 0] + lines[election:]
 
@@ -360,6 +361,12 @@ def _falls_back(line: Line, lines: list[Line]) -> bool:
     """Return whether a server of the same name prints an earlier term after `line`, as a successor does."""
     own = (later for later in lines[lines.index(line) :] if later.fields["server"] == line.fields["server"])
     return any(_term_in(later) < _term_in(line) for later in own)
+
+
+def _has_no_start(line: Line, lines: list[Line]) -> bool:
+    """Return whether other servers print their start, but not this one. The run before may have had more servers."""
+    started = {each.fields["server"] for each in lines if each.fields["term"] == 0}
+    return len(started) > 1 and line.fields["server"] not in started
 
 
 def _term_in(line: Line) -> int:

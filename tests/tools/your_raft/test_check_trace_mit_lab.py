@@ -247,6 +247,12 @@ def test_a_killed_leaders_late_line_is_ignored_and_the_report_says_so(check, fir
     assert said.code == 0 and f"all:{len(before) + 1}: 1 state from here on was ignored" in said.out
 
 
+def test_a_server_that_only_the_larger_cluster_before_had_may_win_late(check):
+    before = [*STARTS, line(4, 0, "follower", -1), '{"run":"second"}', *STARTS]
+    said = check(*before, line(4, 2, "leader", 4), *elects(0, 1, 1), *elects(1, 2, 2))
+    assert said.code == 0 and "1 state from here on was ignored" in said.out
+
+
 def test_the_report_mentions_late_lines_that_come_before_the_new_servers_first_ones(check):
     said = check(*STARTS, '{"run":"second"}', *elects(0, 1, 2), *STARTS)
     assert said.code == 0 and "all:5: 3 states from here on were ignored" in said.out
