@@ -8,6 +8,7 @@ import threading
 import files_and_locks
 import pytest
 from doubles import PATIENCE, Bench, Gate, agree, silent
+from processes import run_code
 
 from raft_threads.learn.demo.tracing import Recording
 from raft_threads.messages import AppendEntriesReply, InstallSnapshot, InstallSnapshotReply
@@ -58,6 +59,20 @@ def test_no_server_waits_for_the_file_of_the_demos_trace(tmp_path):
     disk.open()
     assert recording.finish() == []
     assert read_trace(tmp_path / "trace").records == [Crashed(0.0, "n1")]
+
+
+def test_the_trace_is_whole_even_if_a_program_never_finishes_it(tmp_path):
+    code = """
+import pathlib, sys
+from raft_threads.learn.demo.tracing import Recording
+from raft_threads.server.events.environment import Crashed
+trace = Recording(pathlib.Path(sys.argv[1]), None, {"scenario": "story"}).trace
+trace.begin(["n1"])
+for _ in range(1000):
+    trace.observe(Crashed(0.0, "n1"))
+"""
+    run_code(code, str(tmp_path / "trace"))
+    assert len(read_trace(tmp_path / "trace").records) == 1000
 
 
 def test_the_tests_notice_a_file_that_our_code_uses_with_the_lock_held(cluster, tmp_path):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import atexit
 import io
 import queue
 import threading
@@ -59,6 +60,7 @@ class _BackgroundWriter:
         self.failure: Optional[OSError] = None
         self._thread = threading.Thread(target=self._write_all, name="demo/trace", daemon=True)
         self._thread.start()
+        atexit.register(self.finish)  # or a program that never calls it would lose the last lines
 
     def write(self, text: str) -> None:
         """Have `text` written. Raises OSError if an earlier text could not be written."""
@@ -68,6 +70,7 @@ class _BackgroundWriter:
 
     def finish(self) -> None:
         """Wait until all texts are written, or one could not be."""
+        atexit.unregister(self.finish)
         self._texts.put(None)
         self._thread.join()
 
