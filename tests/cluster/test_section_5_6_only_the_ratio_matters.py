@@ -4,6 +4,7 @@ import random
 
 import pytest
 
+from raft_threads import NotExecuted
 from raft_threads.learn.simulation.disk import DiskBehaviour
 from raft_threads.learn.simulation.network import Weather
 from raft_threads.learn.simulation.policies import MILLISECOND
@@ -152,6 +153,42 @@ def test_no_heartbeat_overtakes_the_entries_that_a_test_holds_back(cluster):
     cluster.elect("n1")
     cluster.run_for(30)
     assert cluster.state("n3").leader_id is None
+
+
+@pytest.mark.parametrize("shortest", [0.15, 1.0, 1.2])
+def test_with_short_timeouts_heartbeats_go_on_while_entries_are_held_back(simulated, seed, shortest):
+    cluster = simulated(3, timing=Timing(shortest, 2 * shortest), seed=seed)
+    leader = cluster.wait_for_leader()
+    follower = next(server for server in cluster.servers if server != leader)
+    cluster.wait_until_applied_everywhere()
+    mark = cluster.stream.mark()
+    cluster.network.hold(leader, follower, lambda message: isinstance(message, AppendEntries) and message.entries)
+    cluster.put("x", "1")
+    cluster.run_for(10)
+    assert not cluster.stream.events(events.ElectionTimedOut, since=mark)
+
+
+def test_one_late_reply_does_not_prolong_later_roll_calls(simulated):
+    cluster = simulated(3, options=Options(check_new_majority=True))
+    cluster.elect("n1")
+    cluster.network.hold("n3", "n1")
+    cluster.run_for(15)
+    cluster.network.release("n3", "n1")
+    cluster.run_for(1)
+    cluster.crash("n2")
+    began = cluster.now
+    with pytest.raises(NotExecuted, match="no answer from n2"):
+        cluster.remove("n3")
+    assert cluster.now - began < 3
+
+
+def test_a_simulated_server_stops_at_once_although_it_waits_long_for_a_copy(cluster):
+    cluster.elect("n1")
+    cluster.crash("n3")
+    cluster.run_for(15)
+    began = cluster.now
+    cluster.node("n1").stop()
+    assert cluster.now == began
 
 
 def test_lost_messages_are_not_taken_for_slow_ones(simulated, seed):

@@ -40,7 +40,7 @@ def roll_call(monitor: Monitor, is_enough: Callable[[set[str]], bool], deadline:
         return state.role is not Role.LEADER or is_enough(answering())
 
     # Where answers have been slow, the next ones may be much slower still, up to an election timeout (§5.6).
-    for_slow_peers = min(20 * monitor.longest_round_trip, monitor.timing.election_timeout_min)
+    for_slow_peers = min(5 * monitor.longest_patience, monitor.timing.election_timeout_min)
     monitor.wait_until(is_over, min(deadline, monitor.now() + max(ROLL_CALL_TIMEOUT, for_slow_peers)))
     return answering()
 
