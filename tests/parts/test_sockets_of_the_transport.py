@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Callable
+from unittest import mock
 
 import pytest
 from doubles import Background, agree
@@ -282,6 +283,14 @@ def test_the_timeout_is_for_all_addresses_of_a_name(monkeypatch: pytest.MonkeyPa
         places[:] = [refusing, refusing]
         with pytest.raises(CannotConnect, match=CONNECTION_REFUSED):
             Connection(Address("n1.example", 3300), PATIENCE)
+
+
+def test_a_link_local_address_keeps_its_interface(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The system needs it as the fourth part of the address. The socket is a double, so nothing is sent."""
+    attempt = mock.Mock(**{"connect_ex.return_value": 0})
+    monkeypatch.setattr(socket, "socket", lambda family: attempt)
+    dialling._begin_to_connect(Address("fe80::1%1", 3300))
+    assert attempt.connect_ex.call_args[0][0][1:] == (3300, 0, 1)
 
 
 def test_a_name_is_looked_up_again_once_there_is_an_answer(monkeypatch: pytest.MonkeyPatch) -> None:

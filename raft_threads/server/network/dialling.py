@@ -194,9 +194,11 @@ def connect_to_any(
 
 def _begin_to_connect(place: Address) -> socket.socket:
     """Return a socket that is connecting to `place`. Raises OSError if that fails immediately."""
+    # `connect_ex` ignores the interface in fe80::1%eth0, unless it gets it as a number.
+    target = socket.getaddrinfo(*place, type=socket.SOCK_STREAM)[0][4] if "%" in place.host else place
     attempt = socket.socket(socket.AF_INET6 if ":" in place.host else socket.AF_INET)
     attempt.setblocking(False)
-    code = attempt.connect_ex(place)
+    code = attempt.connect_ex(target)
     if code not in (0, errno.EINPROGRESS, errno.EWOULDBLOCK):
         attempt.close()
         raise OSError(code, describe_error(code))
