@@ -4,11 +4,13 @@
 """
 
 import threading
+from pathlib import Path
 
 import files_and_locks
 import pytest
 from doubles import PATIENCE, Bench, Gate, agree, silent
 from processes import run_code
+from systems import needs_fork
 
 from raft_threads.learn.demo.tracing import Recording
 from raft_threads.messages import AppendEntriesReply, InstallSnapshot, InstallSnapshotReply
@@ -61,18 +63,29 @@ def test_no_server_waits_for_the_file_of_the_demos_trace(tmp_path):
     assert read_trace(tmp_path / "trace").records == [Crashed(0.0, "n1")]
 
 
-def test_the_trace_is_whole_even_if_a_program_never_finishes_it(tmp_path):
-    code = """
-import pathlib, sys
+@pytest.mark.parametrize("forks", [False, pytest.param(True, marks=needs_fork)], ids=["never finished", "in a child"])
+def test_the_trace_is_whole_without_the_help_of_its_thread(tmp_path, forks):
+    code = f"""
+import os, pathlib, sys
 from raft_threads.learn.demo.tracing import Recording
 from raft_threads.server.events.environment import Crashed
-trace = Recording(pathlib.Path(sys.argv[1]), None, {"scenario": "story"}).trace
+trace = Recording(pathlib.Path(sys.argv[1]), None, dict(scenario="story")).trace
+if {forks} and os.fork():
+    os.wait()
+    os._exit(0)
 trace.begin(["n1"])
 for _ in range(1000):
     trace.observe(Crashed(0.0, "n1"))
 """
     run_code(code, str(tmp_path / "trace"))
     assert len(read_trace(tmp_path / "trace").records) == 1000
+
+
+@pytest.mark.skipif(not Path("/dev/full").exists(), reason="needs /dev/full")
+def test_a_full_disk_gets_one_line():
+    recording = Recording(Path("/dev/full"), None, {"scenario": "story"})
+    recording.trace.begin(["n1"])
+    assert recording.finish() == ["The trace is incomplete: No space left on device"]
 
 
 def test_the_tests_notice_a_file_that_our_code_uses_with_the_lock_held(cluster, tmp_path):

@@ -54,7 +54,7 @@ class SharedTrace:
 class _BackgroundWriter:
     """Writes to a file in a thread of its own. Servers report events with their lock held, and must not wait for it."""
 
-    def __init__(self, file: Writable) -> None:
+    def __init__(self, file: io.TextIOBase) -> None:
         self._file = file
         self._texts: queue.SimpleQueue[Optional[str]] = queue.SimpleQueue()
         self.failure: Optional[OSError] = None
@@ -73,11 +73,16 @@ class _BackgroundWriter:
         atexit.unregister(self.finish)
         self._texts.put(None)
         self._thread.join()
+        if self.failure is None and not self._texts.empty():  # a forked child does not have the thread
+            self._write_all()
 
     def _write_all(self) -> None:
         try:
             while (text := self._texts.get()) is not None:
                 self._file.write(text)
+                if self._texts.empty():
+                    self._file.flush()
+            self._file.flush()
         except OSError as error:
             self.failure = error
 
@@ -114,5 +119,6 @@ class Recording:
         except (BadTrace, NothingToDraw) as error:
             said.append(f"There is nothing to draw: {error}")
         except OSError as error:
-            said.append(f"The trace or the diagram could not be written: {error.strerror}")
+            if failure is None or error.errno != failure.errno:  # closing the file may repeat that failure
+                said.append(f"The trace or the diagram could not be written: {error.strerror}")
         return said
