@@ -4,19 +4,14 @@
 """
 
 import threading
-from pathlib import Path
 
 import files_and_locks
 import pytest
 from doubles import PATIENCE, Bench, Gate, agree, silent
-from processes import run_code
-from systems import needs_fork
 
-from raft_threads.learn.demo.tracing import Recording
 from raft_threads.messages import AppendEntriesReply, InstallSnapshot, InstallSnapshotReply
 from raft_threads.server.events import events
-from raft_threads.server.events.environment import Crashed
-from raft_threads.server.events.trace import Header, header_line, read_trace
+from raft_threads.server.events.trace import Header, TraceWriter, header_line, read_trace
 from raft_threads.server.storage.snapshot_files import SnapshotFile
 
 
@@ -50,42 +45,17 @@ def test_a_leader_serves_clients_and_can_be_deposed_while_it_closes_a_snapshot(m
     assert {request.term for _, request in bench.transport.sent()} == {1}
 
 
-def test_no_server_waits_for_the_file_of_the_demos_trace(tmp_path):
-    recording, disk = Recording(tmp_path / "trace", None, {"scenario": "story"}), Gate()
-    recording.trace.begin(["n1"])
-    write = recording._file.write
-    recording._file.write = lambda text: disk.pass_through() or write(text)
-    disk.close()
-    recording.trace.observe(Crashed(0.0, "n1"))
-    disk.wait_until_held()
-    disk.open()
-    assert recording.finish() == []
-    assert read_trace(tmp_path / "trace").records == [Crashed(0.0, "n1")]
+def test_no_server_writes_the_demos_trace_itself(say, monkeypatch):
+    writers, write = set(), TraceWriter.observe
 
+    def write_and_note(writer, event):
+        writers.add(threading.current_thread().name)
+        write(writer, event)
 
-@pytest.mark.parametrize("forks", [False, pytest.param(True, marks=needs_fork)], ids=["never finished", "in a child"])
-def test_the_trace_is_whole_without_the_help_of_its_thread(tmp_path, forks):
-    code = f"""
-import os, pathlib, sys
-from raft_threads.learn.demo.tracing import Recording
-from raft_threads.server.events.environment import Crashed
-trace = Recording(pathlib.Path(sys.argv[1]), None, dict(scenario="story")).trace
-if {forks} and os.fork():
-    os.wait()
-    os._exit(0)
-trace.begin(["n1"])
-for _ in range(1000):
-    trace.observe(Crashed(0.0, "n1"))
-"""
-    run_code(code, str(tmp_path / "trace"))
-    assert len(read_trace(tmp_path / "trace").records) == 1000
-
-
-@pytest.mark.skipif(not Path("/dev/full").exists(), reason="needs /dev/full")
-def test_a_full_disk_gets_one_line():
-    recording = Recording(Path("/dev/full"), None, {"scenario": "story"})
-    recording.trace.begin(["n1"])
-    assert recording.finish() == ["The trace is incomplete: No space left on device"]
+    monkeypatch.setattr(TraceWriter, "observe", write_and_note)
+    assert say("election", "--pace", "fast", "--clock", "virtual", "--trace", "trace").code == 0
+    assert writers == {"demo/trace"}
+    assert any(isinstance(record, events.BecameLeader) for record in read_trace("trace").records)
 
 
 def test_the_tests_notice_a_file_that_our_code_uses_with_the_lock_held(cluster, tmp_path):

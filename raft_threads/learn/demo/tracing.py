@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import atexit
 import io
 import queue
 import threading
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Optional
 
@@ -20,9 +20,9 @@ from raft_threads.server.events.trace import BadTrace, TraceWriter, Writable, re
 class SharedTrace:
     """An observer that all nodes share. It also records crashes and changes of the network.
 
-    Several nodes report events at the same time, each with its own lock held. The trace has the order in which they get
-    this object's lock. That order agrees with cause and effect: a node reports a message before it sends it, and
-    another one after it has received it.
+    Several nodes report events at the same time, each with its own lock held. The trace has the order in which they
+    call `observe`. That order agrees with cause and effect: a node reports a message before it sends it, and another
+    one after it has received it.
     """
 
     kinds: Optional[EventKinds] = None
@@ -34,6 +34,7 @@ class SharedTrace:
         self._lock = threading.Lock()  # guards the two below, and the file
         self._writer: Optional[TraceWriter] = None
         self.failure: Optional[OSError] = None
+        self._unwritten: Optional[queue.SimpleQueue[Optional[Record]]] = None  # during `in_background`
 
     def begin(self, servers: Sequence[str]) -> None:
         """Write the header, before the first event. Raises OSError."""
@@ -42,6 +43,32 @@ class SharedTrace:
 
     def observe(self, event: Record) -> None:
         """Write `event`. A full disk ends the trace, but not the servers."""
+        unwritten = self._unwritten
+        if unwritten is None:
+            self._write(event)
+        elif self._writer is not None:
+            unwritten.put(event)
+
+    @contextmanager
+    def in_background(self) -> Iterator[None]:
+        """Let another thread write the events of the block, so that no node waits for the file with its lock held."""
+        unwritten: queue.SimpleQueue[Optional[Record]] = queue.SimpleQueue()
+
+        def write_all() -> None:
+            while (event := unwritten.get()) is not None:
+                self._write(event)
+
+        thread = threading.Thread(target=write_all, name="demo/trace", daemon=True)
+        thread.start()
+        self._unwritten = unwritten
+        try:
+            yield
+        finally:
+            unwritten.put(None)
+            thread.join()
+            self._unwritten = None
+
+    def _write(self, event: Record) -> None:
         with self._lock:
             if self._writer is None:
                 return
@@ -49,42 +76,6 @@ class SharedTrace:
                 self._writer.observe(event)
             except OSError as error:
                 self._writer, self.failure = None, error
-
-
-class _BackgroundWriter:
-    """Writes to a file in a thread of its own. Servers report events with their lock held, and must not wait for it."""
-
-    def __init__(self, file: io.TextIOBase) -> None:
-        self._file = file
-        self._texts: queue.SimpleQueue[Optional[str]] = queue.SimpleQueue()
-        self.failure: Optional[OSError] = None
-        self._thread = threading.Thread(target=self._write_all, name="demo/trace", daemon=True)
-        self._thread.start()
-        atexit.register(self.finish)  # or a program that never calls it would lose the last lines
-
-    def write(self, text: str) -> None:
-        """Have `text` written. Raises OSError if an earlier text could not be written."""
-        if self.failure is not None:
-            raise self.failure
-        self._texts.put(text)
-
-    def finish(self) -> None:
-        """Wait until all texts are written, or one could not be."""
-        atexit.unregister(self.finish)
-        self._texts.put(None)
-        self._thread.join()
-        if self.failure is None and not self._texts.empty():  # a forked child does not have the thread
-            self._write_all()
-
-    def _write_all(self) -> None:
-        try:
-            while (text := self._texts.get()) is not None:
-                self._file.write(text)
-                if self._texts.empty():
-                    self._file.flush()
-            self._file.flush()
-        except OSError as error:
-            self.failure = error
 
 
 class Recording:
@@ -101,14 +92,11 @@ class Recording:
         self._file: io.TextIOBase = io.StringIO()
         if trace_path is not None:
             self._file = open(trace_path, "w+", encoding="ascii", newline="\n")
-        self._writer = _BackgroundWriter(self._file)
-        self.trace = SharedTrace(self._writer, metadata)
+        self.trace = SharedTrace(self._file, metadata)
 
     def finish(self) -> list[str]:
         """Draw the diagram and close the files, after all servers have stopped. Return lines to print."""
-        self._writer.finish()
-        failure = self._writer.failure
-        said = [] if failure is None else [f"The trace is incomplete: {failure.strerror}"]
+        said = [] if self.trace.failure is None else [f"The trace is incomplete: {self.trace.failure.strerror}"]
         try:
             with self._file:
                 if self._diagram_path is not None:
@@ -119,6 +107,5 @@ class Recording:
         except (BadTrace, NothingToDraw) as error:
             said.append(f"There is nothing to draw: {error}")
         except OSError as error:
-            if failure is None or error.errno != failure.errno:  # closing the file may repeat that failure
-                said.append(f"The trace or the diagram could not be written: {error.strerror}")
+            said.append(f"The trace or the diagram could not be written: {error.strerror}")
         return said
