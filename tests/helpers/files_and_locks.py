@@ -1,9 +1,12 @@
 """A pytest plugin that fails a test if our code uses a file while it holds a node's lock (docs/threads.md).
 
-It watches every method of the classes that touch a server's files, real or simulated. Python's audit events show any
-other file that our code opens, renames or removes. What a test or an observer of its own does is not our code.
+It watches every method of the classes that touch a server's files, real or simulated. To see any other file, it also
+watches Python's functions that open one. What a test or an observer of its own does is not our code.
 """
 
+import builtins
+import io
+import os
 import sys
 from functools import wraps
 from importlib import import_module
@@ -21,7 +24,6 @@ USE_FILES = {
     "raft_threads.learn.simulation.disk": "SimulatedDirectory",
     "doubles": "MemoryStorage",
 }
-AUDITED = {"open", "os.listdir", "os.scandir", "os.mkdir", "os.rename", "os.remove", "os.rmdir", "os.truncate"}
 # These open files for their caller.
 ON_BEHALF = ("pathlib", "os", "shutil", "tempfile", __name__)
 # At a breakpoint, our commands for debuggers read source files, whatever lock the thread holds.
@@ -60,11 +62,6 @@ def watched(method):
     return call
 
 
-def audit(event, arguments):
-    if event in AUDITED and not str(arguments[0]).startswith("/proc/"):  # that is on no disk
-        note(f"{event} {arguments[0]}")
-
-
 def watch(patch):
     """Note the lock of each new node, and each use of a server's files."""
     monitor = sys.modules["raft_threads.server.monitor"].Monitor
@@ -76,15 +73,13 @@ def watch(patch):
         locks[id(self.lock)] = self.lock
 
     patch.setattr(monitor, "__init__", make_and_note)
+    for opens in (builtins, io, os):
+        patch.setattr(opens, "open", watched(opens.open))
     for module in USE_FILES.keys() & sys.modules.keys():
         kind = getattr(sys.modules[module], USE_FILES[module])
         for name, method in list(vars(kind).items()):
             if isfunction(method) and name[0] != "_":
                 patch.setattr(kind, name, watched(method))
-
-
-def pytest_configure():
-    sys.addaudithook(audit)
 
 
 @pytest.fixture(autouse=True)

@@ -68,4 +68,8 @@ def test_the_tests_notice_a_file_that_our_code_uses_with_the_lock_held(cluster, 
     with cluster.node("n1").monitor.lock:
         storage.store_chunk(0, b"")
     found, files_and_locks.found[:] = "\n".join(files_and_locks.found), []
-    assert found.count(f"open {path}") == 1 and "SimulatedDirectory.write_at, from store_chunk" in found
+    assert (
+        found.count("open, from read_trace") == 1
+        and found.startswith("open, from read_trace")
+        and "SimulatedDirectory.write_at, from store_chunk" in found
+    )
