@@ -14,6 +14,9 @@ from raft_threads.server.events import events
 from raft_threads.server.options import SERVER_OPTIONS, Options
 from raft_threads.timing import Timing
 
+# These servers use Pre-Vote, snapshots and transfers, which a right answer to an exercise may leave out.
+pytestmark = pytest.mark.beyond_the_paper
+
 SECOND = 1000 * MILLISECOND
 # In milliseconds at the paper's times: the shortest and longest delay of a message, and of an fsync.
 SLOW_PARTS = {"a slow network": (10, 12, 0, 0), "slow disks": (0, 0, 8, 10), "both vary": (1, 8, 1, 6)}

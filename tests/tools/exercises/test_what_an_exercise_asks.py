@@ -94,6 +94,8 @@ PLAIN_ANSWERS = {
     """,
     "S8.7": "state.log.append_new(state.current_term, NO_OP, b'')",
 }
+# Each new test of whole servers judges learners too. These answers fail one that needs Pre-Vote or §7, and has no mark.
+IN_CI = ("F2.Candidates.1.1", "F2.AppendEntries.2")
 # Something that each of them leaves out.
 LEFT_OUT = {
     "F2.State.6": "dropping a partly received snapshot",
@@ -174,9 +176,11 @@ def said_of(name, answer, directory):
     return said.getvalue()
 
 
-@pytest.mark.soak
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("name", PLAIN_ANSWERS)
+@pytest.mark.parametrize(
+    "name",
+    [pytest.param(name, marks=pytest.mark.repeats if name in IN_CI else pytest.mark.soak) for name in PLAIN_ANSWERS],
+)
 def test_an_answer_that_only_follows_the_paper_is_green_and_is_told_what_it_leaves_out(name, tmp_path):
     last_line = said_of(name, PLAIN_ANSWERS[name], tmp_path).splitlines()[-1]
     assert last_line.startswith("Optional, and missing from yours: ") and LEFT_OUT[name] in last_line
