@@ -42,7 +42,9 @@ from raft_threads.learn.site import cards
 ROOT = Path(__file__).resolve().parents[3]
 PAGE = (ROOT / "docs" / "exercises.md").read_text(encoding="utf-8")
 EXERCISES = all_exercises()
-LONG = (pytest.mark.soak, pytest.mark.timeout(600))
+# A check that passes all stages runs up to 2,000 tests. On a busy machine, that takes longer than the usual limit.
+WHOLE_CHECK = pytest.mark.timeout(600)
+LONG = (pytest.mark.soak, WHOLE_CHECK)
 RULE = "F2.RequestVote.2.2"
 EMPTY = '    raise NotImplementedError("to be written: is_at_least_as_up_to_date")\n'
 RIGHT = """    return (last_log_term, last_log_index) >= last(log)
@@ -242,6 +244,7 @@ def with_debugging_lines(exercise) -> str:
     return "".join(lines)
 
 
+@WHOLE_CHECK
 @pytest.mark.usefixtures("say")
 @pytest.mark.parametrize("name", [each if each == RULE else pytest.param(each, marks=LONG) for each in EXERCISES])
 def test_our_functions_are_green_with_debugging_lines_and_coloured_output(name: str, monkeypatch) -> None:
@@ -462,6 +465,7 @@ def raises_in(exercise) -> list[ast.Raise]:
     return [node for name in exercise.functions for node in ast.walk(functions[name]) if isinstance(node, ast.Raise)]
 
 
+@WHOLE_CHECK
 @pytest.mark.repeats
 @pytest.mark.parametrize("name", [name for name, exercise in EXERCISES.items() if raises_in(exercise)])
 def test_a_solution_may_word_its_errors_as_it_likes(name: str, tmp_path: Path) -> None:
