@@ -19,7 +19,7 @@ from raft_threads.timing import Timing
     ],
     ids=["1 % of messages are lost", "5 % come up to 400 ms late", "a round trip takes 60 ms"],
 )
-@pytest.mark.parametrize("seconds", [5.0, pytest.param(300.0, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("seconds", [5.0, pytest.param(300.0, marks=[pytest.mark.soak, pytest.mark.timeout(600)])])
 def test_a_leader_stays_although_messages_are_lost_or_late(
     weather: Weather, most_elections: int, seconds: float
 ) -> None:
