@@ -14,6 +14,7 @@ from inspect import isfunction
 from traceback import walk_stack
 
 import pytest
+from transcript_files import is_exercise
 
 # pytest leaves this module out of its tracebacks, and pdb's `s` passes through it.
 __tracebackhide__ = True
@@ -86,7 +87,7 @@ def watch(patch):
 def _no_file_is_used_with_a_lock_held(request):
     """Leave out exercises, where the code is a learner's, and debuggers, which would step into the watching."""
     option = request.config.getoption
-    is_left_out = option("--written", None) or option("trace", None) or "pydevd" in sys.modules
+    is_left_out = is_exercise(request.config) or option("trace", None) or "pydevd" in sys.modules
     if "simulated" in request.fixturenames:
         import_module("simulated")  # that fixture would load the servers only after this one has looked for them
     with pytest.MonkeyPatch.context() as patch:
