@@ -99,6 +99,15 @@ def test_in_the_copy_of_an_exercise_a_correct_but_different_answer_passes(projec
     assert run(project, "test_a_new_leader_repairs_a_log")[0] == 0
 
 
+def test_in_the_copy_of_an_exercise_an_answer_may_write_to_a_file(project):
+    """A learner may debug like that, although the rule is called with the lock held."""
+    voting = "vote_granted = grants_vote(state, request)"
+    edit(project / "raft_threads" / "election.py", voting, f"open('debug.log', 'ab').close(); {voting}")
+    assert "with a node's lock held" in run(project, "test_an_election")[1]
+    (project / "exercise.json").write_text("{}", encoding="utf-8")
+    assert run(project, "test_an_election")[0] == 0
+
+
 def test_an_exercise_on_figure_2_compares_no_transcript_and_asks_nothing_of_later_sections(tmp_path):
     """The answer differs from ours, and all tests but those of §6 and §7 run."""
     exercise = all_exercises()["F2.AppendEntries.1"]
@@ -108,3 +117,14 @@ def test_an_exercise_on_figure_2_compares_no_transcript_and_asks_nothing_of_late
     tests = (ROOT / BY_HAND).read_text(encoding="utf-8")
     asked = tests.count("\ndef test_") - tests.count("mark.after_section_5")
     assert run_tests.run(sys.executable, tmp_path, [BY_HAND]) == (True, f"{asked} passed", {})
+
+
+def test_an_answer_that_makes_its_rejection_before_it_adopts_the_term_stays_green(tmp_path):
+    """Released versions accept it: the server calls the rule again if the reply's term is not the current one."""
+    exercise = all_exercises()["F2.AppendEntries.1"]
+    make_scratch(exercise, tmp_path)
+    shutil.copy(ROOT / exercise.path, tmp_path / exercise.path)
+    adopting = "election.adopt_newer_term(state, request.term)"
+    edit(tmp_path / exercise.path, adopting, f"rejection = AppendEntriesReply(state.current_term, False); {adopting}")
+    edit(tmp_path / exercise.path, NO_HINT[0], "return rejection")
+    assert run_tests.run(sys.executable, tmp_path, [f"{BY_HAND}::test_a_new_leader_repairs_a_log"]).green
