@@ -15,6 +15,7 @@ from typing import Any, Optional
 
 from raft_threads.learn.clusters.local_cluster import LocalCluster
 from raft_threads.learn.rules.pdb_commands import Words
+from raft_threads.learn.simulation.worth_a_stop import repeats_for_an_element
 
 # `s` steps over the functions of these modules, and over all that they call.
 SCENE = ("drawing", "simulated", "_pytest.", "pluggy.")
@@ -92,5 +93,8 @@ class Stepper(Words):
         super().set_step()
 
     def stop_here(self, frame: FrameType) -> bool:
-        shows_the_scene = self._began_in_the_scene or not self.is_filtered
-        return super().stop_here(frame) and (shows_the_scene or not sets_the_scene(frame))
+        if not super().stop_here(frame):
+            return False
+        if self._began_in_the_scene or not self.is_filtered:
+            return True
+        return not (sets_the_scene(frame) or repeats_for_an_element(frame))

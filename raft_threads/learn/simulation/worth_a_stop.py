@@ -9,13 +9,15 @@ After `filter off`, `s` shows every function but those of the simulator.
 
 from __future__ import annotations
 
+import dis
 import linecache
 import re
 import sys
 import sysconfig
 from collections.abc import Collection
+from functools import lru_cache
 from itertools import dropwhile, takewhile
-from types import FrameType
+from types import CodeType, FrameType
 from typing import Any, Callable, Optional
 
 from raft_threads.learn.simulation.debuggers import stack_of
@@ -97,6 +99,9 @@ class Step:
 
     def stops_at(self, frame: FrameType) -> bool:
         """Return whether to stop in `frame`. This replaces pdb's `stop_here`."""
+        return self._has_arrived(frame) and not (self.is_filtered and repeats_for_an_element(frame))
+
+    def _has_arrived(self, frame: FrameType) -> bool:
         debugger = self._debugger
         if _is_continuing(debugger):
             return False
@@ -170,6 +175,29 @@ def is_worth_a_stop(module: str, function: str, line: str) -> bool:
     elif module == "server.disk_thread" and not _SAVES.search(code):
         return False
     return not (_SAYS_NOTHING.search(code) or _LEADS_TO_AN_EXTENSION.match(comment))
+
+
+def repeats_for_an_element(frame: FrameType) -> bool:
+    """Return whether pdb has come to a line only because a comprehension handles its next element.
+
+    Since Python 3.12, a comprehension has no frame of its own (PEP 709), so only the bytecode tells.
+    """
+    is_inside = any(frame.f_lasti in loop for loop in _loops_of_comprehensions(frame.f_code))
+    return is_inside and _event() == "dispatch_line"
+
+
+@lru_cache(maxsize=None)
+def _loops_of_comprehensions(code: CodeType) -> list[range]:
+    """Return the offsets in `code` that its comprehensions repeat."""
+    loops = []
+    has_begun = False
+    for instruction in dis.get_instructions(code):
+        if instruction.opname == "LOAD_FAST_AND_CLEAR":  # only a comprehension puts a variable aside like this
+            has_begun = True
+        elif instruction.opname == "FOR_ITER" and has_begun:
+            loops.append(range(instruction.offset, instruction.argval))
+            has_begun = False
+    return loops
 
 
 def is_stepping(debugger: Any) -> bool:

@@ -75,6 +75,20 @@ def test_in_a_write_the_caller_takes_the_lock_and_the_leader_counts_its_own_disk
     assert {thread for thread, function, _ in stops if function == "record_own_disk"} == {"n1/disk"}
 
 
+@pytest.mark.parametrize(
+    "test, key", [(AN_ELECTION, "s"), (AN_ELECTION, "n"), ("tests/paper/test_section_5_2_leader_election.py", "n")]
+)
+def test_a_line_with_a_comprehension_is_one_stop(test, key):
+    with Terminal([*TRACE, test, "-k", "an_election or majority"]) as terminal:
+        walk = Walk(terminal)
+        terminal.ask("tbreak election.become_leader")
+        walk.until("c", "become_leader")
+        while "state.next_index = {" not in walk.line:
+            walk.type(key)
+        walk.type(key)
+        assert "state.match_index = {" in walk.line
+
+
 def test_n_at_the_end_of_the_predicate_does_not_miss_the_work():
     with Terminal([*TRACE, AN_ELECTION]) as terminal:
         walk = Walk(terminal)
