@@ -84,6 +84,13 @@ def changes_something(line: str) -> bool:
     return line != "" and line.split()[0] not in LOOKS and not line.startswith("_pdbcmd")
 
 
+def in_pdb(program: list[str], arguments: list[str]) -> list[str]:
+    """Return the command that runs `program` in pdb. That is a file, or `-m` and a module."""
+    # Without the dashes, the pdb of Python 3.13.0 takes an option like `--seed` for its own. Others would pass them on.
+    dashes = ["--"] if sys.version_info[:3] == (3, 13, 0) else []
+    return [sys.executable, "-m", "pdb", *program, *dashes, *arguments]
+
+
 def running_test() -> Optional[FrameType]:
     """Return the frame of the test that is running, if there is one. It may be in another thread."""
     frames = (frame for innermost in sys._current_frames().values() for frame in stack_of(innermost))
@@ -246,8 +253,9 @@ class Words(pdb.Pdb):
         """Return the command that started this program."""
         spec = getattr(sys.modules["__main__"], "__spec__", None)
         program = sys.argv[:1] if spec is None else ["-m", spec.name.replace(".__main__", "")]
-        watched = ["-m", "pdb"] if getattr(self, "mainpyfile", "") else []
-        return [sys.executable, *watched, *program, *sys.argv[1:]]
+        if getattr(self, "mainpyfile", ""):
+            return in_pdb(program, sys.argv[1:])
+        return [sys.executable, *program, *sys.argv[1:]]
 
     # How commands are noted, and typed again
 

@@ -89,7 +89,7 @@ def show_break(rule: ThreadRule, diagram: Optional[Path]) -> int:
 
 def step(rule: ThreadRule) -> int:
     """Open pdb in `first_server.py`, at a moment at which the rule matters."""
-    from raft_threads.learn.rules.pdb_commands import VARIABLE
+    from raft_threads.learn.rules.pdb_commands import VARIABLE, in_pdb
 
     if not is_project():
         print(f"{prog('step')} {NEEDS_CHECKOUT}", file=sys.stderr)
@@ -101,4 +101,4 @@ def step(rule: ThreadRule) -> int:
     os.environ[VARIABLE] = f"tbreak {FIRST_SERVER}:{number}, {rule.when}\nc"
     os.chdir(ROOT)
     simulate = ["simulate", "--server", str(FIRST_SERVER), "--seeds", f"{rule.seed}:{rule.seed + MOST_SEEDS}"]
-    become([sys.executable, "-m", "pdb", "run_demo.py", *simulate])
+    become(in_pdb(["run_demo.py"], simulate))

@@ -7,7 +7,6 @@ import json
 import re
 import socket
 import subprocess
-import sys
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, suppress
@@ -31,6 +30,7 @@ from raft_threads.learn.lab.run import Run
 from raft_threads.learn.lab.settings import STORIES, Settings
 from raft_threads.learn.lab.web import PageServer, serving
 from raft_threads.learn.rules import RULES
+from raft_threads.learn.rules.pdb_commands import in_pdb
 from raft_threads.learn.rules.rule import REPLACED
 from raft_threads.learn.simulation.run import Plan, run
 from raft_threads.server.events import events
@@ -488,8 +488,7 @@ def test_a_second_window_is_told_that_another_one_plays(engine: Engine) -> None:
 
 def test_a_breakpoint_stops_the_cluster_and_the_page_is_told_where() -> None:
     """Under pdb the cluster runs in the main thread, and HTTP in another, which goes on."""
-    # Python 3.13.0 would take `--port` for its own without the first `--`.
-    command = [sys.executable, "-m", "pdb", "--", "run_demo.py", "lab", "--port", "0"]
+    command = in_pdb(["run_demo.py"], ["lab", "--port", "0"])
     # With a breakpoint, pdb watches every call of an import, which takes long.
     typed = "import raft_threads.learn.lab.command\nfrom raft_threads import election\nb election.begin_election\nc\n"
     with subprocess.Popen(command, cwd=ROOT, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as lab:
