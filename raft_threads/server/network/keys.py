@@ -8,8 +8,13 @@ file:
 
 from __future__ import annotations
 
+import math
 import socket
+from contextlib import ExitStack
 from typing import TYPE_CHECKING
+
+from raft_threads.server.network.dialling import CHECK_STOP_EVERY, seconds_until
+from raft_threads.server.system.running_time import CLOCK
 
 if TYPE_CHECKING:  # encryption is an option: a Python without it runs all else
     import ssl
@@ -38,9 +43,29 @@ class ClusterKey:
         import ssl
 
         try:
-            return self._for_callers.wrap_socket(connection)
+            with ExitStack() as on_failure:
+                secured = self._for_callers.wrap_socket(connection, do_handshake_on_connect=False)
+                on_failure.callback(secured.close)
+                _shake_hands(secured)
+                on_failure.pop_all()
         except ssl.SSLError as error:
             raise OtherKey(str(error)) from error
+        return secured
+
+
+def _shake_hands(secured: ssl.SSLSocket) -> None:
+    """Do the handshake within the socket's timeout, in short waits: on Windows, no wait ends when we hang up."""
+    timeout = secured.gettimeout()
+    deadline = math.inf if timeout is None else CLOCK.monotonic() + timeout
+    while True:
+        secured.settimeout(min(seconds_until(deadline), CHECK_STOP_EVERY))
+        try:
+            secured.do_handshake()
+            break
+        except socket.timeout:
+            if CLOCK.monotonic() >= deadline:
+                raise
+    secured.settimeout(timeout)
 
 
 def _context(protocol: int, path: str) -> ssl.SSLContext:
