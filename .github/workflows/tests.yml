@@ -22,6 +22,23 @@ jobs:
           python-version: ${{ matrix.python }}
       - run: .ci/run
 
+  readme:
+    strategy:
+      fail-fast: false
+      matrix:
+        python: ["3.9", "3.10", "3.11", "3.12", "3.13", "3.14", "3.15"]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          path: my raft
+      - uses: actions/setup-python@v7
+        with:
+          python-version: ${{ matrix.python }}
+      - run: python3 -m venv .venv && .venv/bin/pip install -q pytest pytest-timeout && .venv/bin/python -m pytest
+        working-directory: my raft
+
   windows:
     strategy:
       fail-fast: false

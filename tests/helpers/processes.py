@@ -34,10 +34,10 @@ def run(*arguments: str, **options: Any) -> subprocess.CompletedProcess[str]:
     )
 
 
-def run_code(code: str, *arguments: str) -> subprocess.CompletedProcess[str]:
+def run_code(code: str, *arguments: str, timeout: float = PATIENCE) -> subprocess.CompletedProcess[str]:
     """Run `code` in a Python that has loaded nothing of ours."""
     command = [sys.executable, "-c", code, *arguments]
-    return subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, env=environment())
+    return subprocess.run(command, capture_output=True, text=True, timeout=timeout, env=environment())
 
 
 def heed_ctrl_c() -> None:

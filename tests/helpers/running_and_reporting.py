@@ -11,6 +11,8 @@ from typing import Any, Optional
 
 import pytest
 
+from raft_threads.server.system.platforms import to_type
+
 # The simulated runs of a test, if it has any.
 RUNS = pytest.StashKey[Any]()
 
@@ -30,7 +32,8 @@ def pytest_collection_finish(session: pytest.Session) -> None:
     """Ask for pytest-timeout if a test has a time limit of its own. Those of a rule don't, so they run in a browser."""
     has_limits = any(test.get_closest_marker("timeout") for test in session.items)
     if has_limits and not hasattr(session.config.option, "timeout"):
-        raise pytest.UsageError(f"these tests need pytest-timeout: {sys.executable} -m pip install pytest-timeout")
+        install = to_type([sys.executable, "-m", "pip", "install", "pytest-timeout"])
+        raise pytest.UsageError(f"these tests need pytest-timeout: {install}")
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:

@@ -21,6 +21,8 @@ IS_WINE = IS_WINDOWS and hasattr(ctypes.windll.ntdll, "wine_get_version")
 # What a user types to start Python, and to compare two files.
 PYTHON = "py" if IS_WINDOWS else "python3"
 DIFF = "fc.exe" if IS_WINDOWS else "diff"
+# A pattern for the end of this path in a suggested command. It is in quotes if the project's path has a space.
+RUN_DEMO = r"""run_demo\.py['"]?"""
 # What the system says if a program opens a directory as a file.
 IS_A_DIRECTORY = "Permission denied" if IS_WINDOWS else "Is a directory"
 # Windows has its own words for these errors, in the user's language. The numbers are its codes for them.

@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 import pytest
 from pages import ROOT
-from systems import needs_a_posix_shell
+from systems import needs_a_posix_shell, quoted
 
 from raft_threads.cli import hints
 
@@ -49,9 +49,12 @@ for command in sys.argv[1:]:
     said[command] = out.buffer.getvalue().decode("utf-8")
 print(json.dumps(said))
 """
+# A path as a shell takes it: in quotes if it contains a space or a quote.
+PATH = r"""(?:'(?:[^'\n]|'"'"')*|\S*)"""
 # How a suggested command starts, and its arguments up to the words around it.
 SUGGESTED = re.compile(
-    r"(?:^ +|(?<!usage): +)((?:\S*python[\d.]*\s+(?:-m\s+pdb\s+)?(?:\S*run_demo\.py|-m\s+raft_threads)|raft-threads))"
+    r"(?:^ +|(?<!usage): +)"
+    rf"({PATH}python[\d.]*'?\s+(?:-m\s+pdb\s+)?(?:{PATH}run_demo\.py'?|-m\s+raft_threads)|raft-threads)"
     r"\s+(?!\[)(.+?)(?= {3}| names |\. |\.?$)",
     re.MULTILINE,
 )
@@ -83,7 +86,7 @@ def place_in(folder: Path, start: str, **variables: str) -> Place:
     shutil.copy(ROOT / "docs/my_raft.py", folder / "raft.py")
     (folder / "history.jsonl").write_text("".join(f"{json.dumps(line)}\n" for line in HISTORY), encoding="utf-8")
     environment = {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}
-    return Place(folder, {**environment, "COLUMNS": "300", "BROWSER": "true", **variables}, start)
+    return Place(folder, {**environment, "COLUMNS": "1000", "BROWSER": "true", **variables}, start)
 
 
 @pytest.fixture(name="installed", scope="module")
@@ -95,7 +98,7 @@ def installed_as_pip_does_it(tmp_path_factory: pytest.TempPathFactory) -> Place:
         ours, theirs = (Path(sys.pycache_prefix, *each.parts[1:], "raft_threads") for each in (ROOT, prefix / "lib"))
         shutil.copytree(ours, theirs, ignore=shutil.ignore_patterns("*.pyc.*"))  # those are just being written
     shutil.copytree(ROOT / "docs", prefix / hints.DOCS)
-    return place_in(prefix.parent, f"{sys.executable} -m raft_threads", PYTHONPATH=str(prefix / "lib"))
+    return place_in(prefix.parent, f"{quoted(sys.executable)} -m raft_threads", PYTHONPATH=str(prefix / "lib"))
 
 
 @pytest.fixture(name="said", scope="module")
@@ -110,7 +113,9 @@ def suggestions_in(text: str) -> list[tuple[str, str]]:
 
 def missing_pages(text: str, folder: Path) -> list[str]:
     """Return the pages that `text` names, and that can't be found from `folder`."""
-    return [name for name in re.findall(r"[^\s(]*/[\w.-]+\.md", text) if not (folder / name).exists()]
+    known = "|".join(re.escape(str(each)) for each in (folder, ROOT))  # these may contain spaces and brackets
+    names = re.findall(rf"(?:{known})?[^\s(]*/[\w.-]+\.md", text)
+    return [name for name in names if not (folder / name).exists()]
 
 
 @needs_a_posix_shell
@@ -187,11 +192,11 @@ def test_no_text_spells_out_how_we_are_started() -> None:
 def test_every_command_that_we_suggest_runs(how: str, tmp_path: Path) -> None:
     """Each in a shell of its own. pip builds the wheel, so this needs a package index."""
     with_pytest = os.pathsep.join([str(Path(sys.executable).parent), os.environ["PATH"]])
-    place = place_in(tmp_path, f"python3 {ROOT / 'run_demo.py'}", PATH=with_pytest)
+    place = place_in(tmp_path, f"python3 {quoted(ROOT / 'run_demo.py')}", PATH=with_pytest)
     if how != "checkout":
         programs = install_wheel(tmp_path)
         path = os.pathsep.join([*[str(programs)] * (how != "wheel"), os.environ["PATH"]])
-        place = place_in(tmp_path, str(programs / "raft-threads"), PATH=path)
+        place = place_in(tmp_path, quoted(programs / "raft-threads"), PATH=path)
     ours = [command for command in (*QUICK, *SLOW) if not command.startswith("check-history")]
     said = "\n".join(place.typed(f"{place.start} {command}").communicate()[0] for command in ours)
     assert missing_pages(said, tmp_path) == []

@@ -13,7 +13,7 @@ import pytest
 from commands_in_process import Said, Say
 from processes import environment, run_code
 from raft_mistakes import file_with
-from systems import PYTHON, needs_a_posix_shell
+from systems import PYTHON, RUN_DEMO, needs_a_posix_shell, quoted
 
 from raft_threads.cli.output_files import refuse_unwritable
 from raft_threads.learn.rules import RULES, Rule, resolve
@@ -90,9 +90,9 @@ def test_rule_prints_what_it_says_its_function_and_its_tests(say: Say) -> None:
     assert out.startswith("F2.Leaders.4 ") and "Why: " in out
     assert "   def advance_commit_index(state: State) -> None:\n" in out
     assert "state.log.term_at(n) == state.current_term" in out
-    assert "run_demo.py step F2.Leaders.4\n" in out
+    assert re.search(rf"{RUN_DEMO} step F2\.Leaders\.4\n", out)
     assert all(f"   {test}\n" in out for test in marked_tests()["F2.Leaders.4"])
-    assert "run_demo.py break F2.Leaders.4" in out
+    assert re.search(rf"{RUN_DEMO} break F2\.Leaders\.4", out)
 
 
 @pytest.mark.parametrize("command", ["rule", "break"])
@@ -146,7 +146,7 @@ def test_figure_2_shows_each_of_its_rules_with_its_function(say: Say) -> None:
 @needs_a_posix_shell
 def test_a_reader_who_has_seen_enough_ends_a_command_without_a_word() -> None:
     """`run_demo.py rule | head -1`, and a pager that is left: no traceback."""
-    first_line_only = f"'{sys.executable}' run_demo.py rule --list | head -1"
+    first_line_only = f"{quoted(sys.executable)} run_demo.py rule --list | head -1"
     process = subprocess.run(first_line_only, shell=True, capture_output=True, cwd=ROOT, text=True, timeout=30)
     assert (process.stdout.count("\n"), process.stderr) == (1, "")
 

@@ -44,6 +44,7 @@ def simulate(tmp_path, say, monkeypatch):
         "import codecs; codecs.open('mine.log', 'w', 'utf-8').close()",
     ],
 )
+@pytest.mark.filterwarnings("ignore:codecs.open:DeprecationWarning")  # since Python 3.14; learners may still use it
 def test_a_file_that_a_server_writes_through_another_module_is_simulated(line, simulate, tmp_path):
     (tmp_path / "mine.log").write_text("precious", encoding="utf-8")
     code, _, errors = simulate(STARTS, f"{line}; {STARTS}")
@@ -80,6 +81,7 @@ def test_a_server_may_log_to_a_file_and_the_real_files_and_loggers_stay_as_they_
     assert [(each.name, each.read_text("utf-8")) for each in tmp_path.glob("mine.*")] == [("mine.log", "precious")]
 
 
+@pytest.mark.filterwarnings("error::DeprecationWarning")
 def test_a_slip_in_a_log_line_is_printed_and_the_server_goes_on(simulate):
     code, out, errors = simulate(STARTS, f"import logging; logging.error('term', 1); {STARTS}")
     assert code == 0 and "--- Logging error ---" in errors, out

@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 from commands_in_process import Say
 from processes import ROOT, command_line, environment
+from systems import RUN_DEMO
 
 from raft_threads.__main__ import main
 from raft_threads.learn.diagrams.space_time import draw_up
@@ -55,9 +56,9 @@ def test_a_seed_that_fails_is_named_with_its_property_and_how_to_replay_it(say: 
         assert code == 1
         failed = re.search(r"^seed (\d) failed: One Vote per Term$", out, re.MULTILINE)
         assert failed, out
-        replay = f"run_demo.py simulate --seed {failed[1]} --servers 5 --seconds 2 --profile hostile"
-        assert replay in out
-        code, out, _ = say(*replay.split()[1:])
+        replay = f"simulate --seed {failed[1]} --servers 5 --seconds 2 --profile hostile"
+        assert re.search(f"{RUN_DEMO} {replay}", out)
+        code, out, _ = say(*replay.split())
     assert code == 1
     assert "failed: One Vote per Term" in out
 

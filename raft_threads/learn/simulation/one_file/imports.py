@@ -121,7 +121,8 @@ class _Importer:
         known_as = f"simulated_{name}".replace(".", "_")
         if known_as not in self._modules:
             is_package = not path.endswith(".py") or os.path.basename(path) == "__init__.py"
-            names = {"__file__": path, "__builtins__": self._builtins}
+            spec = importlib.util.spec_from_file_location(known_as, path)  # or a traceback causes a warning in 3.15
+            names = {"__file__": path, "__spec__": spec, "__builtins__": self._builtins}
             package = (name if is_package else name.rpartition(".")[0]).partition(".")[2]
             module = new_module(known_as, {**names, "__package__": package})
             self._modules[known_as] = sys.modules[known_as] = module  # dataclasses look for it there
@@ -249,7 +250,7 @@ def new_module(name: str, ours: dict[str, Any], real: Any = None) -> ModuleType:
 def reused(name: str) -> ModuleType:
     """Return a private copy of a module of the standard library, which uses the stand-ins."""
     spec: Any = importlib.util.find_spec(name)
-    module: Any = new_module(name, {"__builtins__": simulated_builtins()})
+    module: Any = new_module(name, {"__spec__": spec, "__builtins__": simulated_builtins()})
     exec(spec.loader.get_code(name), vars(module))
     if name == "socketserver":  # it would print a traceback, and go on
         module.BaseServer.handle_error = lambda *_: threads.thread_failed(sys.exc_info()[1])  # type: ignore[arg-type]
