@@ -17,6 +17,7 @@ from raft_threads.server.client.client import Client
 from raft_threads.server.network.addresses import Address, format_cluster
 from raft_threads.server.network.client_messages import ServerStatus
 from raft_threads.server.network.rpc_server import CannotListen
+from raft_threads.server.system.letter_case import own_directory
 from raft_threads.server.system.platforms import APART
 from raft_threads.server.system.running_time import CLOCK, RUNNING_TIME
 from raft_threads.server.system.signals import signals_held
@@ -159,7 +160,8 @@ class ProcessCluster:
             raise CannotListen(f"{server} did not start: {self.running[server].lines[-1:]}")
 
     def _start(self, server: str) -> None:
-        name, directory = ("--cluster-name", self.name), self.directory / server
+        name = ("--cluster-name", self.name)
+        directory = own_directory(self.directory, server, self.addresses)
         with signals_held():
             self.running[server] = ServerProcess(
                 server, self.addresses, directory, *name, *self._arguments, hear=lambda line: self._hear(server, line)

@@ -114,7 +114,7 @@ def suggestions_in(text: str) -> list[tuple[str, str]]:
 def missing_pages(text: str, folder: Path) -> list[str]:
     """Return the pages that `text` names, and that can't be found from `folder`."""
     known = "|".join(re.escape(str(each)) for each in (folder, ROOT))  # these may contain spaces and brackets
-    names = re.findall(rf"(?:{known})?[^\s(]*/[\w.-]+\.md", text)
+    names = re.findall(rf"(?:{known})?[^\s(]*/[\w.-]+\.md", " ".join(text.split()))  # a line may end at such a space
     return [name for name in names if not (folder / name).exists()]
 
 

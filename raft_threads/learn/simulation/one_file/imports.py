@@ -25,6 +25,7 @@ from raft_threads.learn.simulation.one_file import files, sockets, threads
 from raft_threads.learn.simulation.one_file.records import CannotSimulate, Process
 from raft_threads.learn.simulation.one_file.world import World
 from raft_threads.learn.simulation.scheduler import SECOND, Killed
+from raft_threads.server.system.letter_case import exists_as_spelled
 from raft_threads.server.system.text_files import encoding_of
 
 # These wait, or reach the outside, in ways that the scheduler can't see.
@@ -170,8 +171,12 @@ class _Importer:
 
     def _path_of(self, name: str) -> Optional[str]:
         parts = name.split(".")
-        base = os.path.join(_LIBRARY if parts[0] == "logging" else self._folder, *parts)
-        return next(filter(os.path.exists, (os.path.join(base, "__init__.py"), f"{base}.py", f"{base}{os.sep}")), None)
+        folder = _LIBRARY if parts[0] == "logging" else self._folder
+        base = os.path.join(*parts)
+        for path in (os.path.join(base, "__init__.py"), f"{base}.py", f"{base}{os.sep}"):
+            if exists_as_spelled(pathlib.Path(folder), path):
+                return os.path.join(folder, path)
+        return None
 
     def _load_beside(self, name: str) -> ModuleType:
         package, _, last = name.rpartition(".")
