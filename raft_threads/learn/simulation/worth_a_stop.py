@@ -27,6 +27,7 @@ from raft_threads.state import Role
 OWN_WORK = {
     "server.election_thread": "work start_election _ask_for_pre_votes",
     "server.peer_thread": "work next_request handle_reply _retry_later _other_request _handle_other_reply _next_chunk",
+    "server.heartbeat_thread": "next_request",
     "server.handlers": "_answer call_rule _call_other_rule store_chunk _install",
     "server.disk_thread": "save write",
     "server.apply_thread": "_apply _execute _answer _capture _restore",

@@ -11,8 +11,8 @@ from typing import Callable, Optional
 from raft_threads import membership, reads
 from raft_threads.configuration import Configuration, Member, Members
 from raft_threads.messages import AppendEntries
+from raft_threads.server.heartbeat_thread import bare_heartbeat
 from raft_threads.server.monitor import Monitor
-from raft_threads.server.peer_thread import bare_heartbeat
 from raft_threads.state import Role, State
 
 # For how many seconds a server may be silent before it counts as down, unless the network or a disk is slow.

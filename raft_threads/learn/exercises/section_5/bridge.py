@@ -83,7 +83,7 @@ class Bridge:
             "compaction.needs_snapshot": lambda state, peer: False,  # §7
             "compaction.has_something_to_compact": lambda state: False,
             # Ours sends heartbeats that fit any log, and Fig. 2 does not have them.
-            "server.peer_thread.HeartbeatThread.next_request": PeerThread.next_request,
+            "server.heartbeat_thread.HeartbeatThread.next_request": PeerThread.next_request,
         }
         for name, function in self.functions.in_file.items():
             function.is_written = name in self.functions.theirs  # a figure offers no breakpoint where nothing runs
