@@ -13,6 +13,7 @@ from functools import cached_property
 from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder
 from importlib.util import find_spec
+from operator import getitem, setitem
 from types import FrameType
 from typing import Any, Callable, Optional, cast
 
@@ -278,6 +279,7 @@ FORMER_CONTENTS = {
     "server.waiting_clients.*": "server.network.client_messages.*",
     "server.waiting_clients.CommandFailed": "server.network.client_messages.NotExecuted",
     "server.waiting_clients.ROUNDING": "cli.former_names._ROUNDING",
+    "server.peer_thread.ROUND_TRIPS": "server.peer_patience.ROUND_TRIPS",
     "server.peer_thread.SecondPeerThread": "server.heartbeat_thread.HeartbeatThread",
     "server.peer_thread.HeartbeatThread": "server.heartbeat_thread.HeartbeatThread",
     "server.peer_thread.bare_heartbeat": "server.heartbeat_thread.bare_heartbeat",
@@ -461,11 +463,36 @@ def _servers_of(state: Any) -> Any:
     return state.configuration.servers
 
 
+def _of_peer_patience(field: str, of_second_thread: str) -> property:
+    """Return what a PeerThread once kept itself. A HeartbeatThread had its own, so it leaves the shared one alone."""
+
+    def place(thread: Any) -> tuple[dict[str, Any], str]:
+        shared = vars(thread.peer_patience)
+        if not isinstance(thread, _resolve("server.heartbeat_thread:HeartbeatThread")):
+            return shared, field
+        vars(thread).setdefault(of_second_thread, shared[field])
+        return vars(thread), of_second_thread
+
+    return property(lambda thread: getitem(*place(thread)), lambda thread, value: setitem(*place(thread), value))
+
+
+def _allow_for(self: Any, round_trip: float) -> None:
+    """Tell a PeerThread that its peer has answered a copy after `round_trip` seconds."""
+    monitor = self._monitor
+    if self.peer_patience.note_measurement(monitor.timing, round_trip):
+        monitor.longest_patience = max(monitor.longest_patience, self.peer_patience.timeout)
+    self.retry_at = 0.0
+
+
 _FORMER_MEMBERS = {
     **{name: _method_that_calls(function) for name, function in _FORMER_METHODS.items()},
     "server.monitor.Monitor.after_each_step": cached_property(_after_each_step),
     "server.network.rpc_server.RpcServer.deadlines": _of_each_connection("deadline"),
     "server.network.rpc_server.RpcServer.working_since": _of_each_connection("working_since"),
+    "server.peer_thread.PeerThread.allow_for": _allow_for,
+    "server.peer_thread.PeerThread.missed": _of_peer_patience("missed", "missed"),
+    "server.peer_thread.PeerThread.misses_since": _of_peer_patience("misses_since", "misses_since"),
+    "server.peer_thread.PeerThread.patience": _of_peer_patience("timeout", "_timeout"),
     "state.State.servers": property(
         _servers_of, lambda state, own: vars(state).update(servers=own), lambda state: vars(state).pop("servers")
     ),

@@ -200,7 +200,7 @@ def test_lost_messages_are_not_taken_for_slow_ones(simulated, seed):
     cluster.network.weather = Weather(loss=0.3)
     for _ in range(100):
         cluster.run_for(0.25)
-        assert peer_thread.patience == cluster.timing.rpc_timeout
+        assert peer_thread.peer_patience.timeout == cluster.timing.rpc_timeout
 
 
 def test_a_follower_gets_a_snapshot_although_only_its_chunks_are_slow(simulated):
