@@ -322,8 +322,8 @@ def test_a_server_gets_its_port_back_although_others_tried_to_connect_to_it(monk
     After an ordinary close, the port would be in use for another minute (TIME_WAIT). macOS doesn't allow such a
     connection in the first place.
     """
-    really = socket.create_connection
-    monkeypatch.setattr(socket, "create_connection", lambda place, timeout: really(place, timeout, place))
+    really = socket.socket.connect_ex
+    monkeypatch.setattr(socket.socket, "connect_ex", lambda end, place: end.bind(place) or really(end, place))
     address = free_addresses("n2")["n2"]
     reason = "Invalid argument" if IS_MACOS else "no server is listening there"
     with pytest.raises(CannotConnect, match=f"cannot connect to .*: {reason}"):
@@ -341,12 +341,12 @@ def test_a_connection_whose_options_cannot_be_set_is_no_answer(monkeypatch: pyte
         def setsockopt(self, *arguments: object) -> None:
             raise OSError(errno.EINVAL, "Invalid argument")
 
-    def create_connection(address: Address, timeout: float) -> socket.socket:
-        waited.append(timeout)
+    def connect_to_any(places, deadline, interruption) -> socket.socket:
+        waited.append(dialling.seconds_until(deadline))
         return HungUp()
 
     with transport_to(free_addresses("n1", "n2")) as n1:
-        monkeypatch.setattr(socket, "create_connection", create_connection)
+        monkeypatch.setattr(dialling, "connect_to_any", connect_to_any)
         with pytest.raises(PeerDidNotAnswer, match="Invalid argument"):
             n1.call("n2", vote(1), 0.05)
     assert waited[0] <= 0.05 + CLOCK_TICK

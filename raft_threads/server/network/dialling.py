@@ -92,10 +92,7 @@ def dial(address: Address, timeout: float, interruption: Optional[Interruption] 
     """Return a connection to `address`. Raises OSError or UnicodeError, after `timeout` seconds at most."""
     deadline = CLOCK.monotonic() + timeout
     places = resolve(address, timeout, interruption)
-    if len(places) == 1 and interruption is None:
-        connected = socket.create_connection(places[0], seconds_until(deadline))
-    else:
-        connected = connect_to_any(places, deadline, interruption)
+    connected = connect_to_any(places, deadline, interruption)
     try:
         # Each message is sent in one call. Nagle's algorithm would delay its end by 40 ms.
         connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -166,7 +163,7 @@ def connect_to_any(
     """
     head_start = seconds_until(deadline) / (2 * len(places))
     waiting = list(places)
-    problem = OSError(errno.ETIMEDOUT, "timed out")
+    problem: OSError = socket.timeout("timed out")
     with selectors.DefaultSelector() as attempts:
         try:
             while (waiting or attempts.get_map()) and CLOCK.monotonic() < deadline:
@@ -198,10 +195,13 @@ def _begin_to_connect(place: Address) -> socket.socket:
     target = socket.getaddrinfo(*place, type=socket.SOCK_STREAM)[0][4] if "%" in place.host else place
     attempt = socket.socket(socket.AF_INET6 if ":" in place.host else socket.AF_INET)
     attempt.setblocking(False)
-    code = attempt.connect_ex(target)
-    if code not in (0, errno.EINPROGRESS, errno.EWOULDBLOCK):
+    try:
+        code = attempt.connect_ex(target)
+        if code not in (0, errno.EINPROGRESS, errno.EWOULDBLOCK):
+            raise OSError(code, describe_error(code))
+    except OSError:
         attempt.close()
-        raise OSError(code, describe_error(code))
+        raise
     return attempt
 
 

@@ -8,12 +8,11 @@ from typing import Callable, Optional
 from raft_threads.configuration import Member
 from raft_threads.messages import AppendEntries, AppendEntriesReply
 from raft_threads.server.network.addresses import parse_address
-from raft_threads.server.network.connection import CannotConnect, Connection, ConnectionLost
-from raft_threads.server.network.dialling import Interruption, seconds_until
+from raft_threads.server.network.connection import CannotConnect, ConnectionLost, connect_and_greet
+from raft_threads.server.network.dialling import Interruption
 from raft_threads.server.network.keys import ClusterKey
 from raft_threads.server.network.tcp_transport import hello_to
 from raft_threads.server.storage.interface import ClusterIdentity
-from raft_threads.server.system.running_time import CLOCK
 
 
 class AddressProbe:
@@ -37,11 +36,9 @@ class AddressProbe:
             return None
         hello = hello_to(member.id, heartbeat.leader_id, self._cluster, self._identity())
         address = parse_address(member.address)
-        deadline = CLOCK.monotonic() + timeout
         with suppress(CannotConnect, ConnectionLost):
-            link = Connection(address, timeout, self._key, self._interruption)
+            link = connect_and_greet(hello, self._key, address, timeout, self._interruption)
             with closing(link), self._interruption.calling(link.close):
-                link.introduce(hello, seconds_until(deadline))
                 reply = link.exchange(heartbeat, timeout)
             return isinstance(reply, AppendEntriesReply) and reply.success
         return None
