@@ -51,7 +51,7 @@ class HeartbeatThread(PeerThread):
     def _copy(self) -> Optional[Request]:
         """Return the request that has timed out, if a copy is due. Unlike a heartbeat, it measures the disk too."""
         missed = self.peer_patience.missed
-        if not isinstance(missed, (AppendEntries, InstallSnapshot)) or missed.term != self._state.current_term:
+        if missed is None or not _could_send_now(self._state, missed):
             return None
         is_due = self.peer_patience.copy_due_at(self._monitor.timing) <= self._monitor.now()
         return missed if is_due else None
@@ -71,13 +71,27 @@ class HeartbeatThread(PeerThread):
             monitor.longest_patience = max(monitor.longest_patience, patience.timeout)
         self._first.retry_at = 0.0
 
-    def _note_vain_wait(self, request: Request, seconds: float) -> None:
-        """After a timeout, let the next copy follow at once: the wait was enough of a pause."""
+    def _note_vain_wait(self, request: Request, seconds: float, reason: str) -> None:
+        """After a timeout, let the next copy follow at once: the wait was enough of a pause.
+
+        Only the first thread reports that the peer is unreachable. Our heartbeats wait too briefly to show that, and
+        our copies so long that the outage may be over.
+        """
         if has_timed_out(seconds, self._timeout):
             self.retry_at = 0.0
 
     def _pause_if_refused(self, request: Request, reply: Reply) -> None:
         """Do nothing. The first thread may have repaired the log since, so a rejection shows no lost entries."""
+
+
+def _could_send_now(state: State, request: Request) -> bool:
+    """Return whether an earlier `request` is of this leader's term, and no snapshot has replaced its contents (§7)."""
+    if request.term != state.current_term:
+        return False
+    discarded_up_to = state.log.start.last_included_index
+    if isinstance(request, InstallSnapshot):  # a transfer that has begun is completed
+        return request.offset > 0 or request.last_included_index >= discarded_up_to
+    return isinstance(request, AppendEntries) and request.prev_log_index >= discarded_up_to
 
 
 def bare_heartbeat(state: State) -> AppendEntries:

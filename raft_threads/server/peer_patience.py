@@ -65,13 +65,13 @@ class PeerPatience:
         if round_trip < timing.rpc_timeout:
             self.timeout = timing.rpc_timeout
 
-    def note_no_reply(self, timing: Timing, request: Request, sent_at: float, waited: float) -> None:
-        """Note that the peer thread has got no reply, and begin to measure if that can help.
+    def note_no_reply(self, timing: Timing, request: Request, sent_at: float, waited: float, timeout: float) -> None:
+        """Note that a request that was sent with `timeout` got no reply, and begin to measure if that can help.
 
         It can't if the call has failed early, as when the peer refuses connections. And during long waits, the
         heartbeat thread is needed for heartbeats. So with the paper's timeouts, there are never any copies.
         """
-        if has_timed_out(waited, self.timeout) and waited < longest_silence(timing):
+        if has_timed_out(waited, timeout) and waited < longest_silence(timing):
             self.missed = request
             self.misses_since = min(self.misses_since, sent_at)
         else:

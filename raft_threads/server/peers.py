@@ -1,4 +1,4 @@
-"""What a server knows of the other servers: who leads (§5.1), and which peers come and go (§6).
+"""What a server knows of the other servers: who leads (§5.1), who answers (§5.5), and which peers come and go (§6).
 
 `membership.py` has the rules, and `monitor.link_peers` starts the threads. Call everything here with the lock held.
 """
@@ -6,9 +6,10 @@
 from __future__ import annotations
 
 from raft_threads import extensions, membership
-from raft_threads.server.events.events import MembershipChangeGivenUp
+from raft_threads.server.events.events import MembershipChangeGivenUp, PeerReachable, PeerUnreachable
 from raft_threads.server.monitor import Monitor, Worker, link_peers
 from raft_threads.server.network.client_messages import NotExecuted, NotLeader
+from raft_threads.server.network.transport import TOO_LATE
 from raft_threads.state import Role
 
 
@@ -29,6 +30,27 @@ def hears_from_leader(monitor: Monitor) -> bool:
     if monitor.state.role is Role.LEADER:
         return extensions.hears_from_majority(monitor.state, monitor.answered_at, since)
     return monitor.state.leader_id is not None and monitor.heard_from_leader_at > since
+
+
+def note_reachable(monitor: Monitor, peer: str) -> None:
+    """Note that `peer` has replied. Tell the observers if that is news."""
+    monitor.replied_at[peer] = monitor.now()
+    if monitor.unreachable.pop(peer, None) is not None:
+        monitor.emitter.emit(PeerReachable, peer=peer)
+
+
+def note_unreachable(monitor: Monitor, peer: str, sent_at: float, reason: str) -> None:
+    """Note that a request got no reply. Tell the observers if that is news.
+
+    If the peer has replied to another request since, this one was only lost. But a peer that is too slow for entries
+    may still answer heartbeats, and its operator must hear of that.
+    """
+    has_replied_since = monitor.replied_at.get(peer, sent_at) > sent_at
+    if has_replied_since and TOO_LATE not in reason:
+        return
+    if peer not in monitor.unreachable:
+        monitor.emitter.emit(PeerUnreachable, peer=peer, reason=reason)
+    monitor.unreachable[peer] = reason
 
 
 def give_up_change(monitor: Monitor, reason: str) -> None:

@@ -15,7 +15,7 @@ REQUEST = RequestVote(1, "n1", 0, 0)
 def after_a_failed_call(timing=LONG, waited=0.5):
     """The request was sent at time 0, with the usual timeout."""
     patience = PeerPatience(timing)
-    patience.note_no_reply(timing, REQUEST, sent_at=0.0, waited=waited)
+    patience.note_no_reply(timing, REQUEST, sent_at=0.0, waited=waited, timeout=timing.rpc_timeout)
     return patience
 
 
@@ -37,7 +37,7 @@ def test_only_a_short_timeout_makes_a_copy_due(timing, waited, copy_due_at):
 @pytest.mark.parametrize("now, timeout", [(0.1, 0.25), (0.5, 1), (1.5, 3), (3.5, 7), (60, 7.5)])
 def test_each_copy_waits_longer_up_to_half_the_election_timeout(now, timeout):
     patience = after_a_failed_call()
-    patience.note_no_reply(LONG, REQUEST, sent_at=now, waited=0.5)
+    patience.note_no_reply(LONG, REQUEST, sent_at=now, waited=0.5, timeout=0.5)
     assert patience.second_timeout(LONG, now) == timeout
 
 
@@ -75,3 +75,11 @@ def test_a_reply_between_two_slow_copies_ends_the_measurement():
     patience.note_reply(LONG, 0.1)
     assert not patience.is_measuring()
     assert not patience.note_measurement(LONG, 2)
+
+
+def test_a_request_has_timed_out_although_the_timeout_has_risen_since_it_was_sent():
+    patience = after_a_failed_call()
+    patience.note_measurement(LONG, 2)
+    patience.note_measurement(LONG, 2)
+    patience.note_no_reply(LONG, REQUEST, sent_at=5.2, waited=0.5, timeout=0.5)
+    assert patience.is_measuring()

@@ -311,7 +311,7 @@ def test_an_answer_that_drips_in_costs_no_more_than_the_timeout() -> None:
 
     with RawServer(behave) as server:
         began = time.monotonic()
-        with pytest.raises(CannotConnect, match="did not answer like a raft-threads server"):
+        with pytest.raises(CannotConnect, match="accepted our connection, but did not answer in time"):
             connect(Hello("raft"), None, server.address, 0.2)
         assert time.monotonic() - began < PATIENCE / 2
 

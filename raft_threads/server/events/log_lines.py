@@ -7,6 +7,7 @@ from typing import Optional
 
 from raft_threads.server.events import events
 from raft_threads.server.events.events import Event, EventKinds
+from raft_threads.server.events.outages import Outages
 from raft_threads.server.events.recorder import WITHOUT_HEARTBEATS
 
 logger = logging.getLogger("raft_threads")
@@ -24,13 +25,14 @@ _FREQUENT = {events.EntriesAppended, events.CommitAdvanced, events.Applied, even
 class LogLines:
     """An observer that writes to the `logging` module, for operators."""
 
-    kinds: Optional[EventKinds] = TOLD - _FREQUENT
+    kinds: Optional[EventKinds] = (TOLD - _FREQUENT) | {events.MessageDropped}
 
     def __init__(self) -> None:
         # How many elections there were without a leader, and when we last logged one (monotonic seconds).
         self._elections = 0
         self._told_at = 0.0
         self._is_quiet = False
+        self._outages = Outages()
 
     def observe(self, event: Event) -> None:
         """Log `event` in one line: a failure as critical, all others as information."""
@@ -44,5 +46,9 @@ class LogLines:
                 self._told_at = event.when
         if self._is_quiet and isinstance(event, _OF_ELECTIONS):
             return
+        if not self._outages.is_news(event):
+            return
+        if isinstance(event, events.MessageDropped):
+            event = events.PeerUnreachable(event.server, event.when, event.state, event.peer, event.reason)
         level = logging.CRITICAL if isinstance(event, events.Stopped) and event.failure else logging.INFO
         logger.log(level, "%s %s", event.server, event.words().sentence)
