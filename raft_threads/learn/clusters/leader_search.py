@@ -10,9 +10,9 @@ from typing import Any, Callable, Optional, Protocol, TypeVar
 
 from raft_threads.cli.former_names import let_a_subclass_elect
 from raft_threads.learn.clusters.leadership import Leadership
+from raft_threads.learn.clusters.waits import Waited, WithTrueReason
 from raft_threads.server.network.client_messages import NotExecuted, OutcomeUnknown, ServerStatus
 from raft_threads.server.node import Node
-from raft_threads.timing import Timing
 
 T = TypeVar("T")
 _ADVICE = "A majority must be running and connected. If no server times out by itself, call elect(server)"
@@ -72,7 +72,8 @@ def wait_for_choice(
     try:
         cluster.run_until(there_is_one, "a leader is elected", timeout)
     except TimeoutError as error:
-        raise TimeoutError(f"{error}\nNow {leadership_of(cluster).describe()}. {advice}.") from None
+        with WithTrueReason(cluster, waits_for_timer=timeout in (None, cluster.patience)):
+            raise TimeoutError(f"{error}\nNow {leadership_of(cluster).describe()}. {advice}.") from None
     return str(leader)
 
 
@@ -100,12 +101,10 @@ class NoLeaderLeft(NotExecuted, OutcomeUnknown, TimeoutError):
     """
 
 
-class Searchable(Protocol):
+class Searchable(Waited, Protocol):
     """What the search needs of a `Cluster`."""
 
     servers: list[str]
-    timing: Timing
-    patience: float
     election: float
 
     def statuses(self) -> list[ServerStatus]:

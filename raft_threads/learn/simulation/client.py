@@ -11,7 +11,7 @@ from raft_threads.learn.simulation.scheduler import Group
 from raft_threads.learn.simulation.world import World
 from raft_threads.server.client.client import Client
 from raft_threads.server.network.addresses import Address, parse_address
-from raft_threads.server.network.client_messages import Hello
+from raft_threads.server.network.client_messages import Hello, Refusal
 from raft_threads.server.network.connection import CannotConnect, Connection, ConnectionLost
 from raft_threads.server.network.wire import Message
 from raft_threads.server.system.runtime import Runtime
@@ -25,14 +25,16 @@ class SimulatedConnection(Connection):
         self._sender = sender
         self._server = address.host
         if not self.is_open():
-            raise CannotConnect(f"{self._server} is down")
+            raise CannotConnect(cluster.why_nothing_runs or f"{self._server} is down")
 
     def exchange(self, message: Message, timeout: float) -> Any:
         """Send `message` and return the answer. Raises ConnectionLost."""
         exchange = Exchange(self._cluster.network, self._sender, self._server, message)
         answer = exchange.wait(math_ns(timeout))
         if answer is None or isinstance(answer, Refused):
-            raise ConnectionLost(f"{self._server} does not answer")
+            raise ConnectionLost(self._cluster.why_nothing_runs or f"{self._server} does not answer")
+        if isinstance(answer, Refusal) and self._cluster.why_nothing_runs:
+            return answer._replace(message=self._cluster.why_nothing_runs)
         return answer
 
     def is_open(self) -> bool:

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import BinaryIO, Optional, Union
 
 from raft_threads.entry_format import BadLine
+from raft_threads.learn.simulation.durations import whole_nanoseconds
 from raft_threads.learn.simulation.policies import MILLISECOND
 from raft_threads.learn.simulation.scheduler import Scheduler
 from raft_threads.log import LogEntry, SnapshotMetadata
@@ -231,7 +232,8 @@ class SimulatedDirectory(Directory):
             self._scheduler.fail(AssertionError(f"two threads of {self._disk.server} write to its disk at once"))
         self._syncing.append(for_written_snapshot)
         if behaviour.longest_sync_ns:
-            duration = self._disk.dice.randint(behaviour.shortest_sync_ns, behaviour.longest_sync_ns)
+            shortest, longest = whole_nanoseconds("sync", behaviour.shortest_sync_ns, behaviour.longest_sync_ns)
+            duration = self._disk.dice.randint(shortest, longest)
             self._scheduler.park("its disk", duration)
         self._scheduler.point(SYNC)
         self._syncing.remove(for_written_snapshot)
