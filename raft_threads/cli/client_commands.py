@@ -16,6 +16,7 @@ from typing import Any, Callable
 from raft_threads.cli.cluster_options import add_cluster_arguments, add_timeout
 from raft_threads.cli.commands import Parsed
 from raft_threads.server.client.client import Client, RefusedByStore
+from raft_threads.server.client.leader_requests import how_many_answered
 from raft_threads.server.client.one_cluster import other_clusters
 from raft_threads.server.client.server_reports import ServerReport
 from raft_threads.server.network.client_messages import NotExecuted, OutcomeUnknown
@@ -156,9 +157,13 @@ def status(client: Client, arguments: argparse.Namespace) -> int:
         print("".join(f"{mistake}\n" for mistake in other_clusters(reports)), end="", file=sys.stderr)
     else:
         print("\n".join(table(reports, arguments.wide or has_room_for(table(reports)[: len(reports) + 1]))))
+    answers = [report.status for report in reports if report.status]
+    lacks_leader = 2 * len(answers) <= len(reports) or not any(answer.leader for answer in answers)
+    if lacks_leader and not notes and not arguments.json:  # a note names a more definite cause
+        notes = [how_many_answered(len(answers), len(reports))]
     for note in notes:
         print(printable(note), file=sys.stderr)
-    return DONE if any(report.status for report in reports) else NO
+    return DONE if answers else NO
 
 
 def has_room_for(lines: list[str]) -> bool:

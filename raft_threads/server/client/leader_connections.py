@@ -39,15 +39,19 @@ class LeaderConnections:
             if server not in self._round:
                 self._round.append(server)
 
-    def take(self, hint: Optional[Address], timeout: float) -> tuple[Address, Connection]:
+    def take(
+        self, hint: Optional[Address], timeout: float, asked: Optional[dict[Address, bool]] = None
+    ) -> tuple[Address, Connection]:
         """Return the address of the server that probably leads, and a connection to it.
 
         That is `hint` if given, or the last known leader, or the next server in turn. Connect within `timeout` seconds,
-        and wait as long for its Welcome. Raises CannotConnect.
+        and wait as long for its Welcome. Raises CannotConnect. Enter the server into `asked`, without an answer yet.
         """
         with self._lock:
             address = hint or self._leader or self._next_in_turn()
             kept = self._kept_connection(address)
+        if asked is not None:
+            asked.setdefault(address, False)
         if kept is not None:
             return address, kept
         try:

@@ -111,13 +111,14 @@ class LeaderRequests:
         doubt: Optional[str] = None
         hint: Optional[Address] = None
         problem = ""
+        asked: dict[Address, bool] = {}  # the servers of this call, and whether each has answered
         failures = timeouts = 0
         began = self._time.monotonic()
         while True:
             left = deadline.remaining()
             stretch = self._stretch_after(timeouts, self._time.monotonic() - began)
             try:
-                return self._attempt(kind, make, hint, deadline, repeating, stretch)
+                return self._attempt(kind, make, hint, deadline, repeating, stretch, asked)
             except _NoAnswer as answer:
                 hint = answer.hint
                 timeouts += left - deadline.remaining() >= stretch * min(CONNECT_TIMEOUT, ATTEMPT_TIMEOUT)
@@ -132,7 +133,7 @@ class LeaderRequests:
                 if answer.final or (final and answer.outcome is Outcome.FAILED):
                     raise no_result(problem, doubt) from answer
             failures += 1
-            self.back_off(failures, deadline, problem, doubt)
+            self.back_off(failures, deadline, problem, doubt, _who_answered(asked, problem))
 
     def _stretch_after(self, timeouts: int, seconds: float) -> float:
         """Return by how much to stretch the timeouts of a call that has had this many of them, within `seconds`."""
@@ -140,7 +141,9 @@ class LeaderRequests:
         longest = max(LONGEST_ATTEMPT_TIMEOUT, seconds / 10, 2 * self._stretch * ATTEMPT_TIMEOUT)
         return min(doubled, longest / ATTEMPT_TIMEOUT)
 
-    def back_off(self, failures: int, deadline: Deadline, problem: str, doubt: Optional[str] = None) -> None:
+    def back_off(
+        self, failures: int, deadline: Deadline, problem: str, doubt: Optional[str] = None, who_answered: str = ""
+    ) -> None:
         """Wait before the next round of all servers: longer each time, and for a random time.
 
         If the deadline comes first, raise NotExecuted, or OutcomeUnknown if there is a `doubt`.
@@ -150,7 +153,8 @@ class LeaderRequests:
         if place_in_round == 0 and rounds > 0:
             pause = min(LONGEST_BACKOFF, FIRST_BACKOFF * 2.0 ** min(rounds, 10)) * (0.5 + self._random.random() / 2)
         if pause >= deadline.remaining():
-            raise no_result(f"no leader answered within {deadline.timeout:g} s (last error: {problem})", doubt)
+            text = f"no leader answered within {deadline.timeout:g} s (last error: {problem}){who_answered}"
+            raise no_result(text, doubt)
         self._time.sleep(pause)
 
     def close(self) -> None:
@@ -165,12 +169,13 @@ class LeaderRequests:
         deadline: Deadline,
         repeating: Repeating,
         stretch: float,
+        asked: dict[Address, bool],
     ) -> M:
         """Ask one server. `stretch` multiplies the times after which we try another one. Raises _NoAnswer."""
         began = self._time.monotonic()
         to_connect = min(stretch, LONGEST_ATTEMPT_TIMEOUT / ATTEMPT_TIMEOUT) * CONNECT_TIMEOUT
         try:
-            address, connection = self._connections.take(hint, max(0.01, min(to_connect, deadline.remaining())))
+            address, connection = self._connections.take(hint, max(0.01, min(to_connect, deadline.remaining())), asked)
         except CannotConnect as error:
             raise _NoAnswer(Outcome.NOT_LEADER, str(error), final=isinstance(error, OtherCluster)) from error
         timeout = max(0.01, min(deadline.remaining(), LONGEST_REQUEST_TIMEOUT))
@@ -184,6 +189,7 @@ class LeaderRequests:
         except ConnectionLost as error:
             self._connections.did_not_lead(address, connection)
             raise _NoAnswer(Outcome.UNKNOWN, f"the server stopped answering: {error}") from error
+        asked[address] = True
         if isinstance(answer, kind):
             self._connections.answered(address, connection)
             enough = 4 * (self._time.monotonic() - began) / ATTEMPT_TIMEOUT  # the next one may take longer
@@ -251,6 +257,19 @@ def _says_more(answer: _NoAnswer, problem: str, deadline: Deadline) -> bool:
     if not problem or answer.final or answer.outcome is not Outcome.NOT_LEADER:
         return True
     return deadline.remaining() > 0 and not (problem.startswith(MACHINE_FAILED) or REFUSED_US in problem)
+
+
+def _who_answered(asked: Mapping[Address, bool], problem: str) -> str:
+    """Return the end of an error's text; nothing if the `problem` is one that more running servers would not solve."""
+    if problem.startswith(MACHINE_FAILED) or REFUSED_US in problem or "key file" in problem:
+        return ""
+    return f"; {how_many_answered(sum(asked.values()), len(asked))}"
+
+
+def how_many_answered(answered: int, asked: int) -> str:
+    """Return a hint on why there is no leader. It names no size of the cluster: we may lack some of the addresses."""
+    servers = "1 server" if asked == 1 else f"{asked} servers"
+    return f"we asked {servers}, and {answered} answered; a leader needs a majority of the whole cluster"
 
 
 def no_result(text: str, doubt: Optional[str]) -> NoResult:
