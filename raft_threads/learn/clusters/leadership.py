@@ -36,7 +36,7 @@ class Leadership:
     def leader_of_majority(self) -> Optional[str]:
         """Return a leader that can commit: it reaches a majority, and no server whose reply would depose it (§5.1)."""
         for leader in self.leaders():
-            if self._reaches_majority(leader) and not self._is_behind(leader, self._reached_by(leader)):
+            if self._reaches_majority(leader) and not self._is_behind(leader, self.reached_by(leader)):
                 return leader
         return None
 
@@ -49,14 +49,14 @@ class Leadership:
 
     def is_replaced(self, server: str) -> bool:
         """Return whether `server` believes that it leads, but reaches a server whose reply will depose it (§5.1)."""
-        return server in self.leaders() and self._is_behind(server, self._reached_by(server))
+        return server in self.leaders() and self._is_behind(server, self.reached_by(server))
 
     def has_rejoined(self, server: str) -> bool:
         """Return whether `server` has stepped down, and has caught up with the majority's leader if there is one."""
         if server in self.leaders():
             return False
         leader = self.leader_of_majority()
-        if leader is None or server not in self._reached_by(leader):
+        if leader is None or server not in self.reached_by(leader):
             return True
         return self.statuses[server].commit_index >= self.statuses[leader].last_log_index
 
@@ -71,7 +71,7 @@ class Leadership:
     def minorities(self) -> dict[str, frozenset[str]]:
         """Return the servers that reach no majority of their configuration, each with the members that it reaches."""
         members = {server: frozenset(each.servers) for server, each in self.configurations.items() if each.servers}
-        return {each: members[each] & self._reached_by(each) for each in members if not self._reaches_majority(each)}
+        return {each: members[each] & self.reached_by(each) for each in members if not self._reaches_majority(each)}
 
     def describe(self) -> str:
         """Return the role and term of each server."""
@@ -83,11 +83,12 @@ class Leadership:
         terms = [each.term for each in self.statuses.values() if each.id in servers and each.id in members]
         return max(terms, default=0) > self.statuses[leader].term
 
-    def _reached_by(self, server: str) -> set[str]:
+    def reached_by(self, server: str) -> set[str]:
+        """Return `server`, and the running servers with which it can exchange messages."""
         others = {other for other in self.statuses if self.delivers(server, other) and self.delivers(other, server)}
         return {server} | others
 
     def _reaches_majority(self, server: str) -> bool:
         # Not `is_majority`: that is a rule, which a reader may have broken, or given a breakpoint.
-        reached = self._reached_by(server)
+        reached = self.reached_by(server)
         return all(2 * len(members & reached) > len(members) for members in self.configurations[server].sets)

@@ -10,6 +10,7 @@ from contextlib import closing
 
 from raft_threads.cli.commands import LEARNING
 from raft_threads.cli.hints import for_this_place, hint, page, prog
+from raft_threads.cli.notebooks import typed_lines
 from raft_threads.cli.paragraphs import MARGIN, indented, wrapped
 from raft_threads.cli.programs import INTERRUPTED
 from raft_threads.learn.demo.narration import Narration
@@ -34,7 +35,7 @@ def main(name: str, argv: list[str]) -> int:
     parser.add_argument("--live", action="store_true", help="also narrate what the servers do, slowly enough to read")
     arguments = parser.parse_args(argv)
     stage = (LiveStage if arguments.live else FigureStage)("human" if sys.stdout.isatty() else "fast")
-    stage.keys = sys.stdin if arguments.step else None
+    stage.keys = typed_lines() if arguments.step else None
     try:
         stage.present(name)
     except KeyboardInterrupt:

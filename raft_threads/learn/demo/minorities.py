@@ -1,9 +1,9 @@
-"""What the shell says of servers that reach no majority: why they can neither win an election nor commit (§5.2)."""
+"""What the shell says of servers that get no majority: why they can neither win an election nor commit (§5.2)."""
 
 from __future__ import annotations
 
 from collections import Counter
-from typing import NamedTuple
+from typing import NamedTuple, Optional
 
 from raft_threads.configuration import Configuration
 from raft_threads.learn.clusters.leadership import Leadership
@@ -14,6 +14,8 @@ from raft_threads.state import Role
 
 # How many elections of a minority are shown. They go on forever, and would push all else off the screen.
 ELECTIONS_SHOWN = 2
+# The same for a server that reaches a majority, but is always denied. More, so that split votes are not hidden.
+DEFEATS_SHOWN = 4
 _OF_A_CANDIDATE = (events.ElectionTimedOut, events.BecameCandidate, events.SteppedDown)
 _OF_A_VOTER = (events.VoteGranted, events.VoteDenied, events.RequestVoteDisregarded)
 
@@ -42,11 +44,13 @@ class Minorities:
         self._minority_of: dict[str, _Minority] = {}
         self._elections: Counter[_Minority] = Counter()
         self._hidden: set[_Minority] = set()
+        # How often each other server has timed out since a leader was elected. Only counted for the shell.
+        self._timeouts: Optional[Counter[str]] = None
 
     def update(self, now: Leadership) -> None:
         """Note which servers reach no majority `now`."""
         found = {server: _Minority(reached, now.configurations[server]) for server, reached in now.minorities().items()}
-        if found != self._minority_of:
+        if found != self._minority_of or self._timeouts is None:
             self._minority_of = found
             self.show_elections_again()
 
@@ -54,14 +58,16 @@ class Minorities:
         """Show the next elections of each minority."""
         self._elections.clear()
         self._hidden.clear()
+        self._timeouts = Counter()
 
     def text(self, event: Event, text: str) -> str:
         """Return what to say about `event` instead of `text`; blank if it belongs to a hidden election."""
         if isinstance(event, events.ConfigurationChanged):  # it may have a majority now
             self._minority_of.pop(event.server, None)
-        minority = self._minority_of.get(event.candidate if isinstance(event, _OF_A_VOTER) else event.server)
+        server = event.candidate if isinstance(event, _OF_A_VOTER) else event.server
+        minority = self._minority_of.get(server)
         if minority is None:
-            return text
+            return text if self._timeouts is None else _unless_always_defeated(event, text, server, self._timeouts)
         if isinstance(event, events.EntriesAppended) and event.state.role is Role.LEADER:
             return f"{event.words().sentence}. It can't commit it yet: that {minority.shortfall(event.server)} (§5.3)"
         if text and isinstance(event, _OF_A_CANDIDATE + _OF_A_VOTER):
@@ -82,3 +88,20 @@ class Minorities:
                 "We hide them until something changes."
             )
         return text
+
+
+def _unless_always_defeated(event: Event, text: str, candidate: str, timeouts: Counter[str]) -> str:
+    """Return `text`, unless `candidate` loses one election after another, as it does if its log is behind (§5.4.1)."""
+    if isinstance(event, events.BecameLeader):
+        timeouts.clear()
+    if isinstance(event, events.LeaderRecognized):
+        del timeouts[candidate]
+    if not text or not isinstance(event, _OF_A_CANDIDATE + _OF_A_VOTER):
+        return text
+    if timeouts[candidate] > DEFEATS_SHOWN:
+        return ""
+    if isinstance(event, events.ElectionTimedOut):
+        timeouts[candidate] += 1
+    if timeouts[candidate] > DEFEATS_SHOWN:
+        return f"has lost {DEFEATS_SHOWN} elections in a row, and tries again. We hide them until something changes."
+    return text

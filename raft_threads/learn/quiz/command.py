@@ -8,6 +8,7 @@ import sys
 from collections.abc import Sequence
 
 from raft_threads.cli.hints import prog
+from raft_threads.cli.notebooks import typed_lines
 from raft_threads.cli.programs import INTERRUPTED
 from raft_threads.learn.quiz.asking import SECTIONS, TOPICS, Ended, Quiz, count_questions
 
@@ -27,7 +28,7 @@ def main(argv: Sequence[str]) -> int:
     seed = random.randint(1, LARGEST_NEW_SEED) if arguments.seed is None else arguments.seed
     topics = arguments.topic or [topic for topic in TOPICS if topic not in SECTIONS]
     questions = arguments.questions or count_questions(topics, QUESTIONS)
-    quiz = Quiz(seed, questions, topics, sys.stdin, sys.stdout)
+    quiz = Quiz(seed, questions, topics, typed_lines(), sys.stdout)
     exit_code = DONE
     try:
         quiz.run()

@@ -8,7 +8,7 @@ from processes import environment
 from raw_sockets import PATIENCE
 
 IN_A_CONSOLE = """
-import io, os, sys, threading
+import builtins, io, os, sys, threading
 
 class Bare:
     def isatty(self):
@@ -29,18 +29,32 @@ class Bare:
 class LikeIdle(Bare, io.TextIOBase):
     pass  # `fileno` raises UnsupportedOperation
 
+class LikeJupyter(LikeIdle):
+    def raw_input(self, prompt=""):  # the only way to ask: `sys.stdin` stays the empty one of the process
+        line = typed.readline()
+        if not line:
+            raise NotImplementedError("this frontend does not support input requests")
+        self.write(prompt + line)
+        return line[:-1]
+
+    raw_input.__module__ = "ipykernel.kernelbase"
+
 from raft_threads.cli.programs import main_of_demo
 from raft_threads.learn.demo import stage
 
 stage.LETTERS_PER_SECOND = 10**6
 kind, answer, text, *arguments = sys.argv[1:]
 claims_to_be_a_terminal, typed = answer == "True", io.StringIO(text)
-sys.stdin = sys.stdout = sys.stderr = globals()[kind]()
+sys.stdout = sys.stderr = globals()[kind]()
+if kind == "LikeJupyter":
+    builtins.input = sys.stdout.raw_input
+else:
+    sys.stdin = sys.stdout
 sys.exit(main_of_demo(arguments))
 """
 
 
-@pytest.fixture(params=[("LikeIdle", True), ("Bare", True), ("Bare", False)], ids=str)
+@pytest.fixture(params=[("LikeIdle", True), ("Bare", True), ("Bare", False), ("LikeJupyter", False)], ids=str)
 def run_in_console(request):
     def run(typed, *arguments):
         command = [sys.executable, "-c", IN_A_CONSOLE, *map(str, request.param), typed, *arguments]
@@ -60,7 +74,13 @@ def test_the_shell_runs_every_command_and_its_pauses_need_no_descriptor(run_in_c
 
 
 def test_the_story_plays_step_by_step(run_in_console):
-    assert "ok  no server applied lost=1" in run_in_console("\n" * 9, "story", "--step")
+    printed = run_in_console("\n" * 9, "story", "--step")
+    assert "ok  no server applied lost=1" in printed
+    assert printed.count("Enter: continue") > 1
+
+
+def test_a_figure_waits_until_the_input_ends(run_in_console):
+    assert run_in_console("\n\n", "figure-8", "--step").count("Enter: continue") == 3
 
 
 def test_the_quiz_takes_answers(run_in_console):

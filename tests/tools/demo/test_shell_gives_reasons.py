@@ -1,6 +1,7 @@
 """Whatever may surprise a learner in the shell has its reason on the screen."""
 
 import io
+import random
 import re
 import sys
 
@@ -81,3 +82,70 @@ def test_a_new_server_does_not_call_the_configuration_before_the_change_c_new(sa
 
 def test_nor_if_it_finds_that_configuration_in_the_log(said_to):
     assert "n5 uses the configuration n1 n2 n3 n4, from entry 3" in said_to("add 4\nadd 5\n")
+
+
+def test_two_removed_servers_that_answer_each_other_are_each_hidden_once(said_to):
+    said = said_to(f"timeout 1\nremove 4\nremove 5{A_WHILE}", servers=5)
+    assert said.count("we hide n4's elections") == said.count("we hide n5's elections") == 1
+
+
+def test_a_candidate_that_is_always_denied_is_hidden_too(said_to):
+    """n3 doesn't know of its removal, so it believes that n1 and n2 could elect it."""
+    said = said_to(f"timeout 1\nremove 3\ncut 1 2{A_WHILE}crash 1{A_WHILE}mark{A_WHILE}")
+    assert "n3 has lost 4 elections in a row" in said
+    assert "times out" not in said.partition("'mark'")[2]
+
+
+def random_moves(seed):
+    """Return a number of servers, and a script for them."""
+    dice = random.Random(seed)
+    servers = dice.randint(3, 5)
+    moves = [
+        "crash {}",
+        "restart {}",
+        "cut {}",
+        "cut {} {}",
+        "heal",
+        "remove {}",
+        "add {}",
+        "timeout {}",
+        "put x 1",
+        "",
+    ]
+    moves += ["cut {} {}", "remove {}", "transfer {}"]
+    script = [move.format(*dice.sample(range(1, servers + 1), 2)) for move in dice.choices(moves, k=dice.randint(1, 7))]
+    return servers, "\n".join(script)
+
+
+@pytest.mark.timeout(1800)
+@pytest.mark.parametrize("runs", [5, pytest.param(300, marks=pytest.mark.soak)])
+def test_after_random_moves_the_shell_falls_silent_unless_its_leader_keeps_changing(said_to, runs):
+    first = random.SystemRandom().randrange(1_000_000)
+    for seed in range(first, first + runs):
+        servers, script = random_moves(seed)
+        said = said_to(f"{script}{A_WHILE}" + f"mark{A_WHILE}" * 2, servers)
+        spells = said.split("there is no command 'mark'")[1:]
+        is_silent = any(not re.search(r"\d\d:\d\d:\d\d", spell) for spell in spells)  # a first time may come late
+        assert is_silent or "has won" in "".join(spells), f"random_moves({seed}) replays this: {script!r}"
+
+
+def test_timeout_shows_a_hidden_candidate_and_says_why_its_request_counts(said_to):
+    said = said_to(f"timeout 1\ncut 1 2{A_WHILE}timeout 2\n").partition("we hide n2's elections")[2]
+    assert re.search(
+        "n2 is told to .* n2 starts an election .* n3 votes for n2 in term \\d+: this request is marked", said
+    )
+
+
+def test_timeout_does_not_claim_that_the_leader_was_silent(said_to):
+    assert "without hearing" not in said_to("timeout 1\n").partition("has won")[2]
+
+
+def test_timeout_says_why_a_removed_leader_starts_no_election(said_to):
+    assert "n2 knows that it is not a member" in said_to("remove 2\ntimeout 2\n")
+
+
+def test_a_removal_that_cannot_be_committed_says_why_and_ends_after_a_restart(said_to):
+    said = said_to("timeout 1\ncrash 2\nremove 3\nrestart 2\nmembers\n")
+    assert "needs a majority of C_new = n1 n2, but n1 can't reach n2" in said
+    assert "members list" not in said
+    assert re.search(r"00:00:0\d n1 uses C_new", said)
