@@ -4,7 +4,7 @@ import pytest
 from drawing import append_entries, candidate, leader, request_vote, server
 
 from raft_threads import election, replication
-from raft_threads.messages import AppendEntriesReply, RequestVoteReply
+from raft_threads.messages import AppendEntriesReply, RequestVote, RequestVoteReply
 from raft_threads.state import Role
 
 # Each draws server n1 in one of the three roles.
@@ -58,9 +58,33 @@ def test_a_newer_term_is_adopted_from_a_request(draw):
 
 
 @pytest.mark.rule("F2.AllServers.2")
+def test_a_denied_vote_carries_the_term_that_was_just_adopted():
+    """F2.AllServers.2: A reply carries currentTerm. After a request with a newer term, that is the newer term."""
+    n1 = server(1, current_term=3)
+    with_an_empty_log = RequestVote(term=4, candidate_id="n2", last_log_index=0, last_log_term=0)
+
+    reply = election.handle_request_vote(n1, with_an_empty_log)
+
+    assert not reply.vote_granted
+    assert reply.term == 4
+
+
+@pytest.mark.rule("F2.AllServers.2")
+@pytest.mark.parametrize("prev", [(2, 1), (1, 2)], ids=["the entry is missing", "it has another term"])
+def test_a_rejection_of_entries_carries_the_term_that_was_just_adopted(prev):
+    """F2.AllServers.2: A reply carries currentTerm, so adopt a newer term first, even if the logs don't match."""
+    n1, request = server(1, current_term=3), append_entries(term=4, prev=prev, leader_id="n2")
+
+    reply = replication.handle_append_entries(n1, request)
+
+    assert not reply.success
+    assert reply.term == 4
+
+
+@pytest.mark.rule("F2.AllServers.2")
 @IN_ANY_ROLE
 def test_a_newer_term_is_adopted_from_a_new_leader(draw):
-    """F2.AllServers.2: So does an AppendEntries with a newer term."""
+    """F2.AllServers.2: An AppendEntries with a newer term makes any server a follower in that term."""
     n1, request = draw(1, current_term=3), append_entries(term=4, leader_id="n2")
 
     reply = replication.handle_append_entries(n1, request)
