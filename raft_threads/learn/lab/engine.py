@@ -7,6 +7,7 @@ import queue
 import sys
 import time
 import traceback
+from bdb import BdbQuit
 from collections.abc import Sequence
 from typing import Any, Optional
 
@@ -63,6 +64,9 @@ class Engine:
                     answers.put(self.answer(**question))
                 except BadQuestion as error:
                     answers.put(error)
+                except BdbQuit:
+                    answers.put(BadQuestion("the lab was ended in the debugger"))
+                    raise
                 except Exception as error:
                     if runs_learners_code("lab"):  # a traceback would show our files, and not the cause
                         says_more = "`exercise check`"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 import time
+from bdb import BdbQuit
 from dataclasses import dataclass, field
 from typing import Any, Optional
 
@@ -106,6 +107,8 @@ def run(plan: Plan, trace: Optional[Writable] = None) -> Result:
             check_nothing_is_left_undone(cluster)
         result.operations = len(workload.history.operations())
         check_history(workload)
+    except BdbQuit:  # `q` at a breakpoint is no failure of the seed
+        raise
     except Exception as failure:
         result.failure = failure.property if isinstance(failure, InvariantViolation) else type(failure).__name__
         result.report = report(plan, cluster, failure)

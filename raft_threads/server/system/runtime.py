@@ -42,7 +42,7 @@ def python_is_ending(error: BaseException) -> bool:
 
 def has_left_the_debugger(error: BaseException) -> bool:
     """Return whether `error` comes from typing `q` at a breakpoint. From Python 3.14 on, pdb calls `sys.exit` then."""
-    if isinstance(error, SystemExit):
+    if isinstance(error, SystemExit) and not isinstance(error, BdbQuit):
         return any(frame.f_code.co_name == "do_quit" for frame, _ in traceback.walk_tb(error.__traceback__))
     return isinstance(error, BdbQuit)
 

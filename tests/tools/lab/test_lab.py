@@ -505,6 +505,19 @@ def test_a_breakpoint_stops_the_cluster_and_the_page_is_told_where() -> None:
     assert where["thread"].endswith("/election-timer") and where["place"].startswith("election.py:")
 
 
+def test_q_at_a_breakpoint_ends_the_lab_without_a_traceback() -> None:
+    typed = "import raft_threads.learn.lab.command\nb raft_threads.election.begin_election\nc\nq\ny\n"
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
+    with subprocess.Popen(in_pdb(["run_demo.py"], ["lab", "--port", "0"]), cwd=ROOT, text=True, **pipes) as lab:
+        with ThreadPoolExecutor() as page, ExitStack() as stack:
+            stack.callback(lab.kill)
+            lab.stdin.write(typed)
+            lab.stdin.close()
+            port = next(int(url[1]) for line in lab.stdout if (url := re.search(r"127\.0\.0\.1:(\d+)/", line)))
+            page.submit(play_until_the_end, port)
+            assert not any("Traceback" in line for line in lab.stdout)
+
+
 def play_until_the_end(port: int) -> None:
     """Ask for more as the page does, until the server is gone."""
     with suppress(OSError, http.client.HTTPException):

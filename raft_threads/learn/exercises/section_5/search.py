@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import io
 import traceback
-from bdb import BdbQuit
 from collections.abc import Iterable, Sequence
 from functools import partial
 from typing import Callable, NamedTuple, Optional
@@ -84,8 +83,6 @@ def simulate(seed: int) -> Optional[Trouble]:
     if result.failure is None:
         return None
     trace = read_trace(lines.getvalue().splitlines(keepends=True))
-    if result.failure == BdbQuit.__name__:
-        raise BdbQuit
     if Mistake.first is not None:
         return trouble_of(Mistake.first, trace)
     lost, detail = PROPERTY_OF.get(result.failure, result.failure), result.report.partition("\n")[0]
