@@ -69,7 +69,7 @@ class RaftServer:
     ) -> None:
         """Open the directory and the port. Raises StorageError or CannotListen, with nothing left open.
 
-        `state_machine` must be new. The server restores it from its snapshot and its log.
+        `state_machine` must be new and empty, also on disk. The server restores it from its snapshot and its log.
         """
         self.id = server
         addresses = checked_servers("addresses", addresses)

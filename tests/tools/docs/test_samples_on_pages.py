@@ -127,7 +127,7 @@ LIMITS = [
     ("wire-format.md", "10,000 sessions at most", sessions.MAX_SESSIONS == 10_000),
     ("wire-format.md", "Up to 1000 commands", sessions.MAX_REPLIES_PER_SESSION == 1000),
     ("choices.md", "up to 4096 entries or 1 MiB", peer_thread.MAX_BYTES_PER_MESSAGE == MIB),
-    ("choices.md", "The limit of 50,000 entries", Options().entry_limit == 50_000),
+    ("choices.md", "its log has 50,000 entries", Options().entry_limit == 50_000),
     ("choices.md", "shorter than an election timeout, ten at most", membership.MAX_ROUNDS == 10),
     ("companion/7-log-compaction.md", "is 64 MiB by default", Options().snapshot_threshold == 64 * MIB),
     ("companion/5.6-timing.md", "timeout, but half a second at most", Timing(1, 2).rpc_timeout == 0.5),
