@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from raft_threads import extensions, membership
 from raft_threads.server.events.events import MembershipChangeGivenUp, PeerReachable, PeerUnreachable
+from raft_threads.server.events.of_messages import TOO_LATE
 from raft_threads.server.monitor import Monitor, Worker, link_peers
 from raft_threads.server.network.client_messages import NotExecuted, NotLeader
-from raft_threads.server.network.transport import TOO_LATE
 from raft_threads.state import Role
 
 

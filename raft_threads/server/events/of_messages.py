@@ -7,6 +7,9 @@ from dataclasses import dataclass
 from raft_threads.messages import AppendEntries, AppendEntriesReply, Reply, Request
 from raft_threads.server.events.event import Event, Words
 
+# In the `reason` of a failed request: the peer was running when we connected, and may only be slow (§5.6).
+TOO_LATE = "accepted our connection, but did not answer in time (timed out)"
+
 
 @dataclass(frozen=True)
 class MessageSent(Event):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from raft_threads.server.events import events
 from raft_threads.server.events.events import Event
-from raft_threads.server.network.transport import TOO_LATE
+from raft_threads.server.events.of_messages import TOO_LATE
 
 # A slow peer misses its timeout again and again. After the first time, only a silence of this many seconds is news.
 LONG_SILENCE = 3.0

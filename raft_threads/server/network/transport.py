@@ -10,8 +10,6 @@ from raft_threads.messages import Reply, Request
 HandleRequest = Callable[[str, Request], Reply]
 # In the reason for a failed call: the peer runs, but won't talk to us until an operator acts.
 REFUSED_US = " rejected us: "
-# Also in such a reason: the peer was running when we connected, and may only be slow (§5.6).
-TOO_LATE = "accepted our connection, but did not answer in time (timed out)"
 
 
 class PeerDidNotAnswer(Exception):

@@ -129,4 +129,4 @@ def test_an_answer_that_makes_its_rejection_before_it_adopts_the_term_is_told_ju
     edit(tmp_path / exercise.path, NO_HINT[0], "return rejection")
     assert run_tests.run(sys.executable, tmp_path, [f"{BY_HAND}::test_a_new_leader_repairs_a_log"]).green
     of_terms = run_tests.run(sys.executable, tmp_path, ["tests/paper/test_section_5_1_terms.py"])
-    assert not of_terms.green and "A reply carries currentTerm" in str(of_terms)
+    assert not of_terms.green and "carries_the_term_that_was_just_adopted" in str(of_terms)
