@@ -1,7 +1,8 @@
 """The second thread for each peer, which has a connection of its own. It is not in the paper.
 
 The first one, in `peer_thread.py`, sends nothing while it waits for a reply. So a large message on a slow link, or one
-lost packet, would hold up the heartbeats and cause an election. This thread fills such gaps.
+lost packet, would hold up the heartbeats and cause an election. This thread fills such gaps: a leader's sends
+a heartbeat, and a candidate's asks for the vote again.
 
 If the first thread's requests time out, this thread also sends copies of them, and waits longer for the reply.
 `peer_patience.py` explains why, and decides when.
@@ -22,7 +23,7 @@ HEARTBEAT_INTERVALS = 1.1
 
 
 class HeartbeatThread(PeerThread):
-    """Sends requests and handles their replies as `first` does, but at other times, and never with new entries."""
+    """Sends requests and handles their replies as `first` does, but at other times, and entries only in copies."""
 
     def __init__(self, monitor: Monitor, first: PeerThread) -> None:
         super().__init__(monitor, first.peer)
@@ -59,7 +60,7 @@ class HeartbeatThread(PeerThread):
     # The inherited `work` calls these, before and after each request
 
     def _choose_timeout(self) -> float:
-        return self.peer_patience.second_timeout(self._monitor.timing, self.sent_at)
+        return self.peer_patience.timeout_of_heartbeat_thread(self._monitor.timing, self.sent_at)
 
     def _note_round_trip(self, seconds: float) -> None:
         """Pass the measurement on, if one is wanted. The peer answers, so the first thread need not pause any more."""
@@ -67,7 +68,7 @@ class HeartbeatThread(PeerThread):
         if not patience.is_measuring():
             return
         has_risen = patience.note_measurement(monitor.timing, seconds)
-        if has_risen:  # an operator's roll call must then wait longer, too (§6)
+        if has_risen:  # a membership change must then wait longer to see who is running (§6)
             monitor.longest_patience = max(monitor.longest_patience, patience.timeout)
         self._first.retry_at = 0.0
 
@@ -95,5 +96,8 @@ def _could_send_now(state: State, request: Request) -> bool:
 
 
 def bare_heartbeat(state: State) -> AppendEntries:
-    """Return a heartbeat that passes the consistency check on every server: it begins before the first entry (§5.2)."""
+    """Return a heartbeat that passes the consistency check on every server: it begins before the first entry (§5.2).
+
+    It moves no index: a follower commits only up to the last entry that a request covers, and matchIndex never falls.
+    """
     return AppendEntries(state.current_term, state.id, 0, 0, (), state.commit_index)

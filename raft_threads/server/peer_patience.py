@@ -21,11 +21,11 @@ HEARTBEAT_SHARE = 0.5
 NEARLY_ALL = 0.9
 
 # The shortest election timeout is divided by these three.
-# Copies begin after a hundredth. That delays no cluster much, and a test with timeouts of 1000 s sees none for 10 s.
+# Copies begin after a hundredth. That delays no cluster much, and spares short tests that use 1000 s for "never".
 FIRST_COPY_DIVISOR = 100
 # A peer should get a message after a third at the latest, so that one can be lost without causing an election.
 SILENCE_DIVISOR = 3
-# A copy waits for half at most, because its thread can send no heartbeat meanwhile.
+# A copy waits for half at most, because meanwhile only the peer thread's retries serve as heartbeats.
 LONGEST_COPY_DIVISOR = 2
 
 
@@ -42,9 +42,10 @@ class PeerPatience:
         0.5 s   it times out, as its retries will. A copy is sent, and waits 1 s
         1.5 s   the copy times out. The next one waits 3 s
         3.5 s   its reply arrives, after 2 s. An outage may have held up that one reply, so another copy is sent
-        5.5 s   its reply also took 2 s. Copies end, and requests now wait 8 s
+        5.5 s   its reply also took 2 s. New requests now wait 8 s, so they need no copies
 
-    The first reply that takes less than 0.5 s brings the usual timeout back.
+    The usual timeout returns as soon as the peer thread gets a reply within it. It is `Timing.rpc_timeout`: the
+    shortest election timeout, but 0.5 s at most.
     """
 
     def __init__(self, timing: Timing) -> None:
@@ -69,7 +70,7 @@ class PeerPatience:
         """Note that a request that was sent with `timeout` got no reply, and begin to measure if that can help.
 
         It can't if the call has failed early, as when the peer refuses connections. And during long waits, the
-        heartbeat thread is needed for heartbeats. So with the paper's timeouts, there are never any copies.
+        heartbeat thread is needed for heartbeats. So there are no copies with election timeouts below 1.5 s.
         """
         if has_timed_out(waited, timeout) and waited < longest_silence(timing):
             self.missed = request
@@ -78,7 +79,10 @@ class PeerPatience:
             self.stop_measuring()
 
     def note_measurement(self, timing: Timing, round_trip: float) -> bool:
-        """Note the round trip of a copy. Raise `timeout` if two in a row were slow; return whether it has risen."""
+        """Note a round trip of the heartbeat thread, usually a copy's. Return whether `timeout` has risen.
+
+        Of two in a row, the quicker one counts. `timeout` rises if it is less than `ROUND_TRIPS` times that.
+        """
         confirmed = min(round_trip, self._last_measured)
         self._last_measured = round_trip
         wanted = min(ROUND_TRIPS * confirmed, timing.election_timeout_min)
@@ -103,7 +107,7 @@ class PeerPatience:
         """Return from when on to send copies; infinity if none is needed."""
         return self.misses_since + timing.election_timeout_min / FIRST_COPY_DIVISOR
 
-    def second_timeout(self, timing: Timing, now: float) -> float:
+    def timeout_of_heartbeat_thread(self, timing: Timing, now: float) -> float:
         """Return how long the heartbeat thread waits for a reply: briefly for a heartbeat, and long for a copy."""
         if now < self.copy_due_at(timing):
             return HEARTBEAT_SHARE * self.timeout

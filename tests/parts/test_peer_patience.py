@@ -38,7 +38,7 @@ def test_only_a_short_timeout_makes_a_copy_due(timing, waited, copy_due_at):
 def test_each_copy_waits_longer_up_to_half_the_election_timeout(now, timeout):
     patience = after_a_failed_call()
     patience.note_no_reply(LONG, REQUEST, sent_at=now, waited=0.5, timeout=0.5)
-    assert patience.second_timeout(LONG, now) == timeout
+    assert patience.timeout_of_heartbeat_thread(LONG, now) == timeout
 
 
 @pytest.mark.parametrize(
