@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from raft_threads import extensions, membership
 from raft_threads.server.events.events import MembershipChangeGivenUp, PeerReachable, PeerUnreachable
-from raft_threads.server.events.of_messages import TOO_LATE
 from raft_threads.server.monitor import Monitor, Worker, link_peers
 from raft_threads.server.network.client_messages import NotExecuted, NotLeader
 from raft_threads.state import Role
@@ -34,19 +33,14 @@ def hears_from_leader(monitor: Monitor) -> bool:
 
 def note_reachable(monitor: Monitor, peer: str) -> None:
     """Note that `peer` has replied. Tell the observers if that is news."""
-    monitor.replied_at[peer] = monitor.now()
     if monitor.unreachable.pop(peer, None) is not None:
+        monitor.back_at[peer] = monitor.now()
         monitor.emitter.emit(PeerReachable, peer=peer)
 
 
 def note_unreachable(monitor: Monitor, peer: str, sent_at: float, reason: str) -> None:
-    """Note that a request got no reply. Tell the observers if that is news.
-
-    If the peer has replied to another request since, this one was only lost. But a peer that is too slow for entries
-    may still answer heartbeats, and its operator must hear of that.
-    """
-    has_replied_since = monitor.replied_at.get(peer, sent_at) > sent_at
-    if has_replied_since and TOO_LATE not in reason:
+    """Note that a request got no reply. Tell the observers if that is news."""
+    if sent_at < monitor.back_at.get(peer, sent_at):  # it was lost in an outage that is over
         return
     if peer not in monitor.unreachable:
         monitor.emitter.emit(PeerUnreachable, peer=peer, reason=reason)

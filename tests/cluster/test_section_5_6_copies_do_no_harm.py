@@ -82,3 +82,10 @@ def test_a_follower_that_is_80_ms_away_is_never_unreachable(simulated):
     cluster.run_for(2)
     assert cluster.stream.events(events.MessageDropped)
     assert not cluster.stream.events(events.PeerUnreachable)
+
+
+def test_a_follower_that_answers_only_heartbeats_is_still_reported(simulated):
+    cluster = simulated(3, timing=Timing())
+    cluster.network.hold(cluster.elect("n1"), "n3", lambda message: getattr(message, "entries", None))
+    cluster.put("x", "1")
+    assert cluster.run_until_event(events.PeerUnreachable).peer == "n3"

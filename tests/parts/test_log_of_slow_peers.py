@@ -68,3 +68,10 @@ def test_a_peer_that_accepts_connections_but_is_late_gets_the_remedy_after_anoth
         finally:
             is_over.set()
     assert caplog.text.count(REMEDY) == 1
+
+
+def test_a_programs_subclass_gets_no_event_for_each_retry():
+    class Forwarding(LogLines):
+        pass
+
+    assert events.MessageDropped not in Forwarding().kinds

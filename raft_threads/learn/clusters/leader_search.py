@@ -15,6 +15,8 @@ from raft_threads.server.network.client_messages import NotExecuted, OutcomeUnkn
 from raft_threads.server.node import Node
 
 T = TypeVar("T")
+# An election timeout of this many seconds is not meant to elapse.
+_NEVER = 1000.0
 _ADVICE = "A majority must be running and connected. If no server times out by itself, call elect(server)"
 
 
@@ -72,7 +74,8 @@ def wait_for_choice(
     try:
         cluster.run_until(there_is_one, "a leader is elected", timeout)
     except TimeoutError as error:
-        with WithTrueReason(cluster, waits_for_timer=timeout in (None, cluster.patience)):
+        would_elect = leadership_of(cluster).majority_is_connected() and cluster.timing.election_timeout_min < _NEVER
+        with WithTrueReason(cluster, timeout, waits_for_timer=would_elect):
             raise TimeoutError(f"{error}\nNow {leadership_of(cluster).describe()}. {advice}.") from None
     return str(leader)
 

@@ -42,8 +42,9 @@ class WithTrueReason:
     The error keeps its class, because programs catch that.
     """
 
-    def __init__(self, cluster: Waited, waits_for_timer: bool = False) -> None:
+    def __init__(self, cluster: Waited, timeout: Optional[float] = None, waits_for_timer: bool = False) -> None:
         self._cluster = cluster
+        self._uses_patience = timeout in (None, cluster.patience)
         self._waits_for_timer = waits_for_timer
 
     def __enter__(self) -> None:
@@ -55,8 +56,9 @@ class WithTrueReason:
         cluster = self._cluster
         timer = cluster.timing.election_timeout_max if self._waits_for_timer else cluster.timing.heartbeat_interval
         needed = timer + seconds_for_a_try(cluster)
+        is_impatient = self._uses_patience and cluster.patience < needed
         if cluster.why_nothing_runs:
             error.args = (cluster.why_nothing_runs,)
-        elif cluster.patience < needed and MORE_PATIENCE not in str(error) and not isinstance(error, NotLeader):
+        elif is_impatient and MORE_PATIENCE not in str(error) and not isinstance(error, NotLeader):
             advice = f"A patience of {cluster.patience:g} s is too short for this timing, which may need {needed:.4g} s"
             error.args = (f"{error}\n{advice}; to wait longer, {MORE_PATIENCE}.",)

@@ -1,5 +1,7 @@
 """`put` and `elect` wait long enough on slow links (§5.6), and a call that can't succeed gives its true reason."""
 
+from dataclasses import replace
+
 import pytest
 
 from raft_threads import NotExecuted, OutcomeUnknown, Timing
@@ -40,6 +42,32 @@ def test_a_patience_that_is_too_short_for_the_election_timeout_is_named(simulate
         simulated(3, timing=Timing(100, 200)).wait_for_leader()
 
 
+def test_a_put_survives_as_many_lost_requests_on_a_slow_network_as_on_a_quick_one(cluster):
+    cluster.network.weather = Weather(300 * MILLISECOND, 300 * MILLISECOND)
+    cluster.elect("n1")
+    losses = iter([True] * 15)
+    cluster.network.hold("main", "n1", lambda message: next(losses, False))
+    cluster.put("x", "1")
+    assert not list(losses)
+
+
+def test_slow_answers_count_too(cluster):
+    cluster.network.weather_of_answers = Weather(3000 * MILLISECOND, 3000 * MILLISECOND)
+    cluster.elect("n1")
+    cluster.put("x", "1")
+    assert cluster.terms_of("n1") == [1, 1]
+
+
+@pytest.mark.parametrize("timing, crashed", [(PATIENT, []), (Timing(100, 200), ["n1", "n2"])])
+def test_the_patience_is_not_blamed_if_no_election_is_to_be_expected(simulated, timing, crashed):
+    cluster = simulated(3, timing=timing)
+    for server in crashed:
+        cluster.crash(server)
+    with pytest.raises(TimeoutError) as raised:
+        cluster.wait_for_leader()
+    assert "patience" not in str(raised.value)
+
+
 def test_the_patience_is_not_blamed_for_a_partition(cluster):
     cluster.isolate(cluster.elect("n1"))
     with pytest.raises(OutcomeUnknown, match=r"not committed within 60 s$"):
@@ -47,9 +75,19 @@ def test_the_patience_is_not_blamed_for_a_partition(cluster):
 
 
 @pytest.mark.parametrize("times, reason", [((0.1, 1.5), "whole nanoseconds"), ((9, 1), "is above the longest")])
-def test_impossible_times_get_a_clear_error(cluster, times, reason):
-    with pytest.raises(ValueError, match=reason):
-        Weather(*times)
+def test_impossible_delays_get_a_clear_error(cluster, times, reason):
+    with pytest.raises(Exception, match=reason):
+        cluster.network.weather = Weather(*times)
+        cluster.elect("n1")
+
+
+def test_a_weather_may_be_changed_one_delay_at_a_time():
+    halfway = replace(Weather(), shortest_delay_ns=5 * MILLISECOND)
+    assert replace(halfway, longest_delay_ns=9 * MILLISECOND) == Weather(5 * MILLISECOND, 9 * MILLISECOND)
+
+
+@pytest.mark.parametrize("times, reason", [((0.1, 1.5), "whole nanoseconds"), ((9, 1), "is above the longest")])
+def test_impossible_times_of_a_disk_get_a_clear_error(cluster, times, reason):
     cluster.disks["n1"].behaviour = DiskBehaviour(*times)
     with pytest.raises(Exception, match=reason):
         cluster.elect("n1")
