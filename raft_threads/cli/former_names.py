@@ -281,6 +281,7 @@ FORMER_CONTENTS = {
     "server.waiting_clients.ROUNDING": "cli.former_names._ROUNDING",
     "server.peer_thread.ROUND_TRIPS": "server.peer_patience.ROUND_TRIPS",
     "server.peer_thread.SecondPeerThread": "server.heartbeat_thread.HeartbeatThread",
+    "server.network.tcp_transport.CHECK_STOP_EVERY": "server.network.dialling.CHECK_STOP_EVERY",
     "server.peer_thread.HeartbeatThread": "server.heartbeat_thread.HeartbeatThread",
     "server.peer_thread.bare_heartbeat": "server.heartbeat_thread.bare_heartbeat",
     "server_invariants.check_moment": "learn.checks.server_state.check_summary",

@@ -352,6 +352,13 @@ def test_a_connection_whose_options_cannot_be_set_is_no_answer(monkeypatch: pyte
     assert waited[0] <= 0.05 + CLOCK_TICK
 
 
+def test_a_timeout_of_weeks_is_not_too_long_for_connecting() -> None:
+    """epoll accepts 24 days at most. On Windows, so does a socket, so this goes no further than to connect."""
+    with RawServer(lambda connection: connection.recv(1)) as server:
+        with dialling.connect_to_any([server.address], time.monotonic() + 365 * 86_400) as connected:
+            assert connected.getpeername()[1] == server.address.port
+
+
 def test_connecting_may_take_as_long_as_an_answer() -> None:
     """§5.6: on a slow network, TCP's handshake is slow, too."""
     with silent_ports(1) as (silent,), transport_to({**free_addresses("n1"), "n2": silent}) as n1:

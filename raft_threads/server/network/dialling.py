@@ -22,6 +22,8 @@ from raft_threads.server.system.running_time import CLOCK
 
 # Nothing wakes a thread that is connecting, so it looks this often whether its server stops (seconds).
 CHECK_STOP_EVERY = 0.3
+# A selector rejects a timeout of more than some weeks, so a longer wait is made of several (seconds).
+LONGEST_WAIT = 3600.0
 
 
 class Interruption:
@@ -110,7 +112,7 @@ def seconds_until(deadline: float) -> float:
 
 
 def _next_wait(deadline: float, interruption: Optional[Interruption]) -> float:
-    return seconds_until(deadline) if interruption is None else interruption.next_wait(deadline)
+    return min(seconds_until(deadline), LONGEST_WAIT) if interruption is None else interruption.next_wait(deadline)
 
 
 def resolve(address: Address, timeout: float, interruption: Optional[Interruption] = None) -> list[Address]:
