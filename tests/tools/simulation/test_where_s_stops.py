@@ -75,11 +75,16 @@ def test_in_a_write_the_caller_takes_the_lock_and_the_leader_counts_its_own_disk
     assert {thread for thread, function, _ in stops if function == "record_own_disk"} == {"n1/disk"}
 
 
-@pytest.mark.parametrize(
-    "test, key", [(AN_ELECTION, "s"), (AN_ELECTION, "n"), ("tests/paper/test_section_5_2_leader_election.py", "n")]
+# A single test, because the pdb of Python 3.9 forgets its breakpoints between two.
+A_WIN = (
+    "tests/paper/test_section_5_2_leader_election.py::"
+    "test_the_vote_that_completes_a_majority_makes_the_candidate_leader"
 )
+
+
+@pytest.mark.parametrize("test, key", [(AN_ELECTION, "s"), (AN_ELECTION, "n"), (A_WIN, "n")])
 def test_a_line_with_a_comprehension_is_one_stop(test, key):
-    with Terminal([*TRACE, test, "-k", "an_election or majority"]) as terminal:
+    with Terminal([*TRACE, test]) as terminal:
         walk = Walk(terminal)
         terminal.ask("tbreak election.become_leader")
         walk.until("c", "become_leader")
