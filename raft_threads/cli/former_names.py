@@ -385,6 +385,17 @@ def _is_giving_up(error: BaseException) -> bool:
     return our_waits.isdisjoint(modules) and not isinstance(error, (KeyboardInterrupt, BdbQuit))
 
 
+def why_nothing_runs_in(cluster: object) -> str:
+    """Return `cluster.why_nothing_runs`. A program's own `Searchable` or `World` of 0.8.1 lacks it."""
+    return getattr(cluster, "why_nothing_runs", "")
+
+
+def slowest_rpc_seconds_in(cluster: object) -> float:
+    """Return `cluster.slowest_rpc_seconds()`. A `Searchable` of 0.8.1 lacks it, or inherits an empty method."""
+    method = getattr(cluster, "slowest_rpc_seconds", lambda: None)
+    return method() or 0.0
+
+
 def failures_in(lines: Sequence[str]) -> dict[str, str]:
     """Return the failed tests in pytest's output, each with its line that failed and pytest's reason."""
     import re

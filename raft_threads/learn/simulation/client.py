@@ -5,6 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import Any, Optional
 
+from raft_threads.cli.former_names import why_nothing_runs_in
 from raft_threads.learn.simulation.network import Exchange, Refused, math_ns
 from raft_threads.learn.simulation.primitives import Clock, SimulatedThreading
 from raft_threads.learn.simulation.scheduler import Group
@@ -25,16 +26,17 @@ class SimulatedConnection(Connection):
         self._sender = sender
         self._server = address.host
         if not self.is_open():
-            raise CannotConnect(cluster.why_nothing_runs or f"{self._server} is down")
+            raise CannotConnect(why_nothing_runs_in(cluster) or f"{self._server} is down")
 
     def exchange(self, message: Message, timeout: float) -> Any:
         """Send `message` and return the answer. Raises ConnectionLost."""
         exchange = Exchange(self._cluster.network, self._sender, self._server, message)
         answer = exchange.wait(math_ns(timeout))
+        why_nothing_runs = why_nothing_runs_in(self._cluster)
         if answer is None or isinstance(answer, Refused):
-            raise ConnectionLost(self._cluster.why_nothing_runs or f"{self._server} does not answer")
-        if isinstance(answer, Refusal) and self._cluster.why_nothing_runs:
-            return answer._replace(message=self._cluster.why_nothing_runs)
+            raise ConnectionLost(why_nothing_runs or f"{self._server} does not answer")
+        if isinstance(answer, Refusal) and why_nothing_runs:
+            return answer._replace(message=why_nothing_runs)
         return answer
 
     def is_open(self) -> bool:

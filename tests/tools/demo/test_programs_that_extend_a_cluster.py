@@ -6,10 +6,14 @@ from unittest.mock import Mock
 import pytest
 from processes import ROOT, run_code
 
-from raft_threads import SERVER_OPTIONS, NotLeader, Timing
+from raft_threads import SERVER_OPTIONS, NotExecuted, NotLeader, OutcomeUnknown, Timing
+from raft_threads.learn.clusters.cluster import NotRunning, check_running
+from raft_threads.learn.clusters.leader_search import Searchable, find_leader
 from raft_threads.learn.clusters.local_cluster import LocalCluster
+from raft_threads.learn.simulation.client import client_of
 from raft_threads.learn.simulation.cluster import SimulatedCluster
 from raft_threads.learn.simulation.timings import PATIENT
+from raft_threads.learn.simulation.world import World
 from raft_threads.state_machine import KeyValueStore
 
 
@@ -25,6 +29,39 @@ def test_a_cluster_does_not_call_a_programs_own_methods_that_have_obvious_names(
         cluster.wait_until_applied_everywhere()
         assert cluster.read("x") == "1"
         assert cluster.wait_for_leader() in cluster.members()
+
+
+def own_cluster(base, cluster, names):
+    """Return an object of a program's own class, which has only these names of `cluster`."""
+    members = {name: property(lambda _, name=name: getattr(cluster, name)) for name in names.split()}
+    return type("Mine", (base,), members)()
+
+
+@pytest.mark.parametrize("base", [object, Searchable])
+def test_the_search_for_a_leader_times_out_in_a_cluster_that_has_only_the_names_of_0_8_1(simulated, base):
+    cluster = simulated()
+    mine = own_cluster(base, cluster, "servers timing patience election statuses look delivers run_until")
+    cluster.crash("n1")
+    cluster.crash("n2")
+    with pytest.raises(TimeoutError, match="A majority must be running"):
+        find_leader(mine)
+
+
+@pytest.mark.parametrize("base", [object, World])
+def test_a_client_works_in_a_world_that_has_only_the_names_of_0_8_1(simulated, base):
+    cluster = simulated()
+    mine = own_cluster(base, cluster, "servers scheduler network running dice address_of")
+    cluster.elect("n3")
+    cluster.crash("n1")
+    client = client_of(mine)
+    client.put("x", "1")
+    assert client.get("x") == "1"
+
+    cluster.crash("n2")
+    with pytest.raises((NotExecuted, OutcomeUnknown)):
+        client.put("x", "2")
+    with pytest.raises(NotRunning, match="n1 is down"):
+        check_running(mine, "n1")
 
 
 def test_a_program_can_limit_how_often_a_leader_is_asked(simulated, monkeypatch):
