@@ -74,9 +74,10 @@ def wait_for_choice(
     try:
         cluster.run_until(there_is_one, "a leader is elected", timeout)
     except TimeoutError as error:
-        would_elect = leadership_of(cluster).majority_is_connected() and cluster.timing.election_timeout_min < _NEVER
+        now = leadership_of(cluster)
+        would_elect = now.majority_is_connected() and cluster.timing.election_timeout_min < _NEVER
         with WithTrueReason(cluster, timeout, waits_for_timer=would_elect):
-            raise TimeoutError(f"{error}\nNow {leadership_of(cluster).describe()}. {advice}.") from None
+            raise TimeoutError(f"{error}\nNow {now.describe()}. {advice}.") from None
     return str(leader)
 
 

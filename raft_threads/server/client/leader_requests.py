@@ -256,12 +256,16 @@ def _says_more(answer: _NoAnswer, problem: str, deadline: Deadline) -> bool:
     """
     if not problem or answer.final or answer.outcome is not Outcome.NOT_LEADER:
         return True
-    return deadline.remaining() > 0 and not (problem.startswith(MACHINE_FAILED) or REFUSED_US in problem)
+    return deadline.remaining() > 0 and not _has_failed_or_rejects_us(problem)
+
+
+def _has_failed_or_rejects_us(problem: str) -> bool:
+    return problem.startswith(MACHINE_FAILED) or REFUSED_US in problem
 
 
 def _who_answered(asked: Mapping[Address, bool], problem: str) -> str:
     """Return the end of an error's text; nothing if the `problem` is one that more running servers would not solve."""
-    if problem.startswith(MACHINE_FAILED) or REFUSED_US in problem or "key file" in problem:
+    if _has_failed_or_rejects_us(problem) or "key file" in problem:
         return ""
     return f"; {how_many_answered(sum(asked.values()), len(asked))}"
 

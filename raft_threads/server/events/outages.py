@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 from raft_threads.server.events import events
+from raft_threads.server.events.environment import Link
 from raft_threads.server.events.events import Event
 from raft_threads.server.events.of_messages import TOO_LATE
 
 # A slow peer misses its timeout again and again. After the first time, only a silence of this many seconds is news.
 LONG_SILENCE = 3.0
-
-# A server and its peer: several servers may share a log.
-Link = tuple[str, str]
 
 
 class Outages:
@@ -28,7 +26,7 @@ class Outages:
             self._began_at = {link: when for link, when in self._began_at.items() if link[0] != event.server}
         if not isinstance(event, (events.PeerUnreachable, events.MessageDropped, events.PeerReachable)):
             return True
-        link = (event.server, event.peer)
+        link = (event.server, event.peer)  # several servers may share a log
         if isinstance(event, events.PeerReachable):
             self._began_at.pop(link, None)
             return bool(self._logged.pop(link, True))
