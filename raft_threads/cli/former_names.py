@@ -385,6 +385,11 @@ def _is_giving_up(error: BaseException) -> bool:
     return our_waits.isdisjoint(modules) and not isinstance(error, (KeyboardInterrupt, BdbQuit))
 
 
+def has_its_own_remove(cluster: Any) -> bool:
+    """Return whether a program has replaced `Cluster.remove`. Up to 0.8.1, the shell called that for every removal."""
+    return getattr(cluster.remove, "__func__", None) is not _resolve("learn.clusters.cluster:Cluster.remove")
+
+
 def why_nothing_runs_in(cluster: object) -> str:
     """Return `cluster.why_nothing_runs`. A program's own `Searchable` or `World` of 0.8.1 lacks it."""
     return getattr(cluster, "why_nothing_runs", "")
@@ -488,20 +493,11 @@ def _of_peer_patience(field: str, of_second_thread: str) -> property:
     return property(lambda thread: getitem(*place(thread)), lambda thread, value: setitem(*place(thread), value))
 
 
-def _allow_for(self: Any, round_trip: float) -> None:
-    """Tell a PeerThread that its peer has answered a copy after `round_trip` seconds."""
-    monitor = self._monitor
-    if self.peer_patience.note_measurement(monitor.timing, round_trip):
-        monitor.longest_patience = max(monitor.longest_patience, self.peer_patience.timeout)
-    self.retry_at = 0.0
-
-
 _FORMER_MEMBERS = {
     **{name: _method_that_calls(function) for name, function in _FORMER_METHODS.items()},
     "server.monitor.Monitor.after_each_step": cached_property(_after_each_step),
     "server.network.rpc_server.RpcServer.deadlines": _of_each_connection("deadline"),
     "server.network.rpc_server.RpcServer.working_since": _of_each_connection("working_since"),
-    "server.peer_thread.PeerThread.allow_for": _allow_for,
     "server.peer_thread.PeerThread.missed": _of_peer_patience("missed", "missed"),
     "server.peer_thread.PeerThread.misses_since": _of_peer_patience("misses_since", "misses_since"),
     "server.peer_thread.PeerThread.patience": _of_peer_patience("timeout", "_timeout"),

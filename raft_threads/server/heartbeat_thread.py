@@ -63,14 +63,9 @@ class HeartbeatThread(PeerThread):
         return self.peer_patience.timeout_of_heartbeat_thread(self._monitor.timing, self.sent_at)
 
     def _note_round_trip(self, seconds: float) -> None:
-        """Pass the measurement on, if one is wanted. The peer answers, so the first thread need not pause any more."""
-        monitor, patience = self._monitor, self.peer_patience
-        if not patience.is_measuring():
-            return
-        has_risen = patience.note_measurement(monitor.timing, seconds)
-        if has_risen:  # a membership change must then wait longer to see who is running (§6)
-            monitor.longest_patience = max(monitor.longest_patience, patience.timeout)
-        self._first.retry_at = 0.0
+        """Pass the measurement on, if one is wanted."""
+        if self.peer_patience.is_measuring():
+            self._first.allow_for(seconds)
 
     def _note_vain_wait(self, request: Request, seconds: float, reason: str) -> None:
         """After a timeout, let the next copy follow at once: the wait was enough of a pause.

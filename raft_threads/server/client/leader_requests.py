@@ -6,8 +6,8 @@ depends on what a second execution would do (`Repeating`).
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from contextlib import closing
+from collections.abc import Iterator, Mapping
+from contextlib import closing, contextmanager
 from enum import Enum
 from functools import partial
 from typing import Callable, Optional, TypeVar
@@ -133,7 +133,8 @@ class LeaderRequests:
                 if answer.final or (final and answer.outcome is Outcome.FAILED):
                     raise no_result(problem, doubt) from answer
             failures += 1
-            self.back_off(failures, deadline, problem, doubt, _who_answered(asked, problem))
+            with _saying_who_answered(asked, problem):
+                self.back_off(failures, deadline, problem, doubt)
 
     def _stretch_after(self, timeouts: int, seconds: float) -> float:
         """Return by how much to stretch the timeouts of a call that has had this many of them, within `seconds`."""
@@ -141,9 +142,7 @@ class LeaderRequests:
         longest = max(LONGEST_ATTEMPT_TIMEOUT, seconds / 10, 2 * self._stretch * ATTEMPT_TIMEOUT)
         return min(doubled, longest / ATTEMPT_TIMEOUT)
 
-    def back_off(
-        self, failures: int, deadline: Deadline, problem: str, doubt: Optional[str] = None, who_answered: str = ""
-    ) -> None:
+    def back_off(self, failures: int, deadline: Deadline, problem: str, doubt: Optional[str] = None) -> None:
         """Wait before the next round of all servers: longer each time, and for a random time.
 
         If the deadline comes first, raise NotExecuted, or OutcomeUnknown if there is a `doubt`.
@@ -153,8 +152,7 @@ class LeaderRequests:
         if place_in_round == 0 and rounds > 0:
             pause = min(LONGEST_BACKOFF, FIRST_BACKOFF * 2.0 ** min(rounds, 10)) * (0.5 + self._random.random() / 2)
         if pause >= deadline.remaining():
-            text = f"no leader answered within {deadline.timeout:g} s (last error: {problem}){who_answered}"
-            raise no_result(text, doubt)
+            raise no_result(f"no leader answered within {deadline.timeout:g} s (last error: {problem})", doubt)
         self._time.sleep(pause)
 
     def close(self) -> None:
@@ -263,11 +261,15 @@ def _has_failed_or_rejects_us(problem: str) -> bool:
     return problem.startswith(MACHINE_FAILED) or REFUSED_US in problem
 
 
-def _who_answered(asked: Mapping[Address, bool], problem: str) -> str:
-    """Return the end of an error's text; nothing if the `problem` is one that more running servers would not solve."""
-    if _has_failed_or_rejects_us(problem) or "key file" in problem:
-        return ""
-    return f"; {how_many_answered(sum(asked.values()), len(asked))}"
+@contextmanager
+def _saying_who_answered(asked: Mapping[Address, bool], problem: str) -> Iterator[None]:
+    """Add a hint to the block's error, unless the `problem` is one that more running servers would not solve."""
+    try:
+        yield
+    except (NotExecuted, OutcomeUnknown) as error:
+        if not _has_failed_or_rejects_us(problem) and "key file" not in problem:
+            error.args = (f"{error}; {how_many_answered(sum(asked.values()), len(asked))}",)
+        raise
 
 
 def how_many_answered(answered: int, asked: int) -> str:

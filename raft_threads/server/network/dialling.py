@@ -168,7 +168,7 @@ def connect_to_any(
     problem: OSError = socket.timeout("timed out")
     with selectors.DefaultSelector() as attempts:
         try:
-            while (waiting or attempts.get_map()) and CLOCK.monotonic() < deadline:
+            while waiting or attempts.get_map():
                 if waiting:
                     try:
                         attempts.register(_begin_to_connect(waiting.pop(0)), selectors.EVENT_WRITE)
@@ -185,6 +185,8 @@ def connect_to_any(
                         return attempt
                     attempt.close()
                     problem = OSError(code, describe_error(code))
+                if CLOCK.monotonic() >= deadline:  # only now, so that even a timeout of 0 gets one attempt
+                    break
             raise problem
         finally:
             for key in list(attempts.get_map().values()):
