@@ -386,8 +386,10 @@ def _is_giving_up(error: BaseException) -> bool:
 
 
 def has_its_own_remove(cluster: Any) -> bool:
-    """Return whether a program has replaced `Cluster.remove`. Up to 0.8.1, the shell called that for every removal."""
-    return getattr(cluster.remove, "__func__", None) is not _resolve("learn.clusters.cluster:Cluster.remove")
+    """Return whether a program has replaced a method that removes servers. Up to 0.8.1, the shell always used both."""
+    ours = _resolve("learn.clusters.cluster:Cluster")
+    theirs = [getattr(getattr(cluster, name, None), "__func__", None) for name in ("remove", "change_members")]
+    return theirs != [ours.remove, ours.change_members]
 
 
 def why_nothing_runs_in(cluster: object) -> str:

@@ -1,7 +1,6 @@
 """Programs override our public methods. We still call those, with the arguments of earlier releases."""
 
 from functools import partial
-from unittest.mock import Mock
 
 import pytest
 from shells import shell_on
@@ -16,7 +15,7 @@ from raft_threads.server.network.addresses import parse_address
 from raft_threads.server.network.client_messages import Command, CommandResult
 
 
-def test_a_programs_own_back_off_gets_four_arguments(cluster):
+def test_a_programs_own_back_off_gets_four_arguments_and_keeps_its_error(cluster):
     class GivesUp(LeaderRequests):
         def back_off(self, failures, deadline, problem, doubt=None):
             raise NotExecuted("one try is enough")
@@ -24,7 +23,7 @@ def test_a_programs_own_back_off_gets_four_arguments(cluster):
     connect = partial(SimulatedConnection, cluster, "client", None, None)
     requests = GivesUp({"n1": parse_address(cluster.address_of("n1"))}, connect, cluster.runtime)
     cluster.crash("n1")
-    with pytest.raises(NotExecuted, match="one try is enough"):
+    with pytest.raises(NotExecuted, match="^one try is enough$"):
         requests.ask(CommandResult, partial(Command, b"x"), Deadline(5, cluster.runtime))
 
 
@@ -39,9 +38,18 @@ def test_a_weather_that_draws_its_own_delays_needs_no_longest_one(cluster):
     assert cluster.get("x") == "1"
 
 
-def test_the_shell_calls_a_programs_own_remove_even_if_the_change_cannot_be_committed():
+def test_a_disk_needs_no_longest_sync(cluster):
+    cluster.disks["n1"].behaviour.longest_sync_ns = None
+    assert cluster.elect("n1") == "n1"
+
+
+@pytest.mark.parametrize("method", ["remove", "change_members"])
+def test_the_shell_calls_a_programs_own_method_even_if_a_removal_cannot_be_committed(method):
+    def refuse(*servers):
+        raise ValueError("n2 must stay")
+
     with shell_on() as (cluster, type_in):
-        cluster.remove = Mock(side_effect=ValueError("n2 must stay"))
+        setattr(cluster, method, refuse)
         cluster.elect("n1")
         cluster.crash("n3")
         assert "n2 must stay" in type_in("remove 2")

@@ -6,8 +6,8 @@ depends on what a second execution would do (`Repeating`).
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from contextlib import closing, contextmanager
+from collections.abc import Mapping
+from contextlib import closing
 from enum import Enum
 from functools import partial
 from typing import Callable, Optional, TypeVar
@@ -133,8 +133,7 @@ class LeaderRequests:
                 if answer.final or (final and answer.outcome is Outcome.FAILED):
                     raise no_result(problem, doubt) from answer
             failures += 1
-            with _saying_who_answered(asked, problem):
-                self.back_off(failures, deadline, problem, doubt)
+            self.back_off(failures, deadline, _with_who_answered(problem, asked), doubt)
 
     def _stretch_after(self, timeouts: int, seconds: float) -> float:
         """Return by how much to stretch the timeouts of a call that has had this many of them, within `seconds`."""
@@ -261,15 +260,11 @@ def _has_failed_or_rejects_us(problem: str) -> bool:
     return problem.startswith(MACHINE_FAILED) or REFUSED_US in problem
 
 
-@contextmanager
-def _saying_who_answered(asked: Mapping[Address, bool], problem: str) -> Iterator[None]:
-    """Add a hint to the block's error, unless the `problem` is one that more running servers would not solve."""
-    try:
-        yield
-    except (NotExecuted, OutcomeUnknown) as error:
-        if not _has_failed_or_rejects_us(problem) and "key file" not in problem:
-            error.args = (f"{error}; {how_many_answered(sum(asked.values()), len(asked))}",)
-        raise
+def _with_who_answered(problem: str, asked: Mapping[Address, bool]) -> str:
+    """Return `problem` with a hint, unless it is one that more running servers would not solve."""
+    if _has_failed_or_rejects_us(problem) or "key file" in problem:
+        return problem
+    return f"{problem}; {how_many_answered(sum(asked.values()), len(asked))}"
 
 
 def how_many_answered(answered: int, asked: int) -> str:

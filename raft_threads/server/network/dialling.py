@@ -26,6 +26,12 @@ CHECK_STOP_EVERY = 0.3
 LONGEST_WAIT = 3600.0
 
 
+class _TimedOut(*{socket.timeout, TimeoutError}):  # type: ignore[misc]
+    """No address has accepted in time. Programs catch either class, and only from Python 3.10 on are they the same."""
+
+    errno = errno.ETIMEDOUT
+
+
 class Interruption:
     """Ends a server's attempts to connect when it stops. On a slow network, they may take many seconds."""
 
@@ -165,7 +171,7 @@ def connect_to_any(
     """
     head_start = seconds_until(deadline) / (2 * len(places))
     waiting = list(places)
-    problem: OSError = socket.timeout("timed out")
+    problem: OSError = _TimedOut("timed out")
     with selectors.DefaultSelector() as attempts:
         try:
             while waiting or attempts.get_map():
