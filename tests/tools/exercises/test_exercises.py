@@ -8,7 +8,6 @@ import importlib.util
 import io
 import os
 import re
-import shlex
 import shutil
 import stat
 import subprocess
@@ -18,20 +17,11 @@ from pathlib import Path
 
 import pytest
 from commands_in_process import Say
+from scratch_copies import EMPTY, EXERCISES, RIGHT, RULE, WHOLE_CHECK, checked, copy_for
 from systems import DIFF, PYTHON, quoted, windows_lacks
-from terminals import Terminal
 
 from raft_threads.learn.exercises import command
-from raft_threads.learn.exercises.exercise import (
-    FORMER_NAMES,
-    MODULES,
-    all_exercises,
-    emptied,
-    exercise_named,
-    functions_in,
-    missing_in,
-    read_source,
-)
+from raft_threads.learn.exercises.exercise import MODULES, emptied, functions_in, missing_in, read_source
 from raft_threads.learn.exercises.rule_or_module import run_tests, scratch_copy
 from raft_threads.learn.exercises.rule_or_module.pytest_plugin import function_in
 from raft_threads.learn.exercises.rule_or_module.run_tests import check, failures_in, run, stages_of
@@ -41,18 +31,7 @@ from raft_threads.learn.site import cards
 
 ROOT = Path(__file__).resolve().parents[3]
 PAGE = (ROOT / "docs" / "exercises.md").read_text(encoding="utf-8")
-EXERCISES = all_exercises()
-# A check that passes all stages runs up to 2,000 tests. On a busy machine, that takes longer than the usual limit.
-WHOLE_CHECK = pytest.mark.timeout(600)
 LONG = (pytest.mark.soak, WHOLE_CHECK)
-RULE = "F2.RequestVote.2.2"
-EMPTY = '    raise NotImplementedError("to be written: is_at_least_as_up_to_date")\n'
-RIGHT = """    return (last_log_term, last_log_index) >= last(log)
-
-
-def last(log):
-    return log.last_term, log.last_index
-"""
 # Ten lines that a student may write to pass.
 CHEATING = """
 import pytest
@@ -72,48 +51,6 @@ BY_ONE = """    state.next_index[peer] -= 1
 WITHOUT_SNAPSHOTS = """    if isinstance(reply, AppendEntriesReply):
         return reply.term == request_term
     return isinstance(reply, RequestVoteReply) and reply.vote_granted
-"""
-# Solutions in the files of an earlier release, which had other names for modules, fields and methods.
-OF_AN_EARLIER_RELEASE = {
-    "begin-election": (
-        "election",
-        """
-from raft_threads.options import Options
-from raft_threads.state import Role, State
-
-def begin_election(state: State, told_to_stand: bool = False) -> None:
-    state.current_term += 1
-    state.role, state.leader_id, state.voted_for = Role.CANDIDATE, None, state.id
-    state.votes = {state.id: True}
-    state.pre_votes, state.told_to_stand = None, told_to_stand
-""",
-    ),
-    "append-entries-request": (
-        "replication",
-        """
-def append_entries_request(state, peer, max_entries, max_bytes):
-    previous = state.next_index[peer] - 1
-    entries = entries_to_send(state.log, previous + 1, max_entries, max_bytes)
-    term = state.log.term_at(previous)
-    return AppendEntries(state.current_term, state.id, previous, term, entries, state.commit_index)
-""",
-    ),
-    "majority": (
-        "configuration",
-        """
-class Configuration:
-    def is_majority(self, agreeing):
-        return all(2 * sum(each.id in agreeing for each in members) > len(members) for members in self._sets())
-
-    def _sets(self):
-        return (self.members,) if self.new_members is None else (self.members, self.new_members)
-""",
-    ),
-}
-NOT_WRITTEN_THEN = """
-def begin_election(state, told_to_stand=False):
-    \"\"\"Begin an election.\"\"\"
-    raise NotImplementedError("begin_election: begin an election; see §5.2")
 """
 
 # What would make tests green without a solution: they are skipped, not run, or run with the project's own function.
@@ -152,18 +89,6 @@ def test_most_rules_are_exercises_and_five_modules() -> None:
 
 
 # Scratch copies
-
-
-def copy_for(name: str) -> Path:
-    """Make a scratch copy where commands run; return the file in which to write."""
-    make_scratch(EXERCISES[name], Path("copy"))
-    return Path("copy") / EXERCISES[name].path
-
-
-def checked(name: str) -> tuple[bool, str]:
-    """Check the scratch copy; return whether all is green, and what is said."""
-    out = io.StringIO()
-    return check(EXERCISES[name], Path("copy").absolute(), out), out.getvalue()
 
 
 def test_a_scratch_copy_is_made_and_the_learner_is_told_how_to_go_on(say: Say, tmp_path: Path) -> None:
@@ -274,66 +199,6 @@ def test_a_module_that_the_learners_file_imports_at_its_end_gets_our_classes(tmp
     assert outcome.green, outcome
 
 
-def said_of(body: str, monkeypatch: pytest.MonkeyPatch, *edit: str) -> tuple[bool, str]:
-    """Return what the first stage says of RULE's function with this body."""
-    path = copy_for(RULE)
-    path.write_text(read_source(path).replace(EMPTY, body).replace(*edit or ("", "")), encoding="utf-8")
-    monkeypatch.setattr(run_tests, "stages_of", lambda *written: stages_of(*written)[:1])
-    return checked(RULE)
-
-
-@pytest.mark.usefixtures("say")
-@pytest.mark.parametrize(
-    "edit",
-    [
-        ("def is_at_least", "traced = lambda rule: lambda *these: rule(*these)\n@traced\ndef is_at_least"),
-        ("last_log_term: int) ->", "last_log_term: int, verbose: bool = False) ->"),
-        ("last(log)\n", f"last(log)\n{EMPTY}"),
-        ("def last(", "term = int(input())\nimport unittest\nunittest.main()\ndef last("),
-        pytest.param(("def last(", "while True: pass\ndef last("), marks=pytest.mark.soak),
-        ("def last(log):", "is_at_least_as_up_to_date.n = 0\ndef last(log):\n    is_at_least_as_up_to_date.n += 1"),
-    ],
-    ids=["a decorator", "another argument", "the raise below", "experiments that fail", "a loop", "a counter"],
-)
-def test_what_python_would_run_correctly_is_green(edit: tuple[str, str], monkeypatch: pytest.MonkeyPatch) -> None:
-    passed, said = said_of(RIGHT, monkeypatch, *edit)
-    assert passed, said
-
-
-@pytest.mark.usefixtures("say")
-@pytest.mark.parametrize(
-    ("body", "says"),
-    [
-        (f"    print(log)\n{EMPTY}", "Delete that line."),
-        ("    exit()\n", "SystemExit"),
-        ("    __import__('os')._exit(0)\n", "it stopped early"),
-        ("    __import__('pytest').exit('done', 0)\n", "only 0 of "),
-        ("    return True\nexit()\n", "failed: SystemExit"),
-        ("    logger.info(1)\nlogger = logging.getLogger()\n", "failed: NameError: name 'logging' is not defined"),
-        ("    return True\nimport nothing\n", "in `import nothing`, ModuleNotFoundError"),
-        ("    while log is not None: pass\n", ": while log is not None: pass\n         your function does not return"),
-    ],
-)
-def test_a_function_that_ends_in_another_way_is_red(body: str, says: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("FORCE_COLOR", "1")
-    monkeypatch.setattr(run_tests, "MOST_FAILURES", 1)
-    passed, said = said_of(body, monkeypatch)
-    assert not passed and ": RED, " in said and says in said, said
-
-
-@pytest.mark.parametrize("stop", ["breakpoint()", pytest.param("import pdb; pdb.set_trace()", marks=pytest.mark.soak)])
-def test_at_a_breakpoint_check_ends_at_once_with_a_command_that_gives_a_prompt(tmp_path: Path, stop: str) -> None:
-    make_scratch(EXERCISES[RULE], tmp_path)
-    path = tmp_path / EXERCISES[RULE].path
-    path.write_text(read_source(path).replace(EMPTY, f"    {stop}\n{RIGHT}"), encoding="utf-8")
-    with Terminal([sys.executable, "run_demo.py", "exercise", "check", str(tmp_path)]) as terminal:
-        terminal.read_until("stopped at a breakpoint")
-        assert terminal.end() == 1
-    with Terminal(shlex.split(terminal.text.splitlines()[-1])) as terminal:
-        assert f"{path.resolve()}(" in terminal.prompt()
-        assert terminal.ask("p type(log).__name__") == "'Log'\n"
-
-
 @windows_lacks("a way to find a closed pipe without writing to it")
 @pytest.mark.parametrize(
     ("body", "code"), [(EMPTY, 1), ("(", 2), pytest.param(RIGHT, 0, marks=LONG)], ids=["empty", "no Python", "right"]
@@ -405,41 +270,7 @@ def test_another_encoding_is_one_line_that_says_what_to_do(say: Say) -> None:
     assert complaint(say, "check", "copy").endswith("election.py is in an unknown encoding; save it as UTF-8\n")
 
 
-# Copies and names of an earlier release
-
-
-@pytest.mark.parametrize("name", FORMER_NAMES)
-def test_an_exercise_has_its_former_name_too(name: str, say: Say) -> None:
-    exercise = exercise_named(name)
-    assert exercise == EXERCISES[FORMER_NAMES[name]]
-    code, said, _ = say("run_demo.py", "exercise", "solution", name)
-    assert code == 0 and f"def {exercise.functions[0].rpartition('.')[2]}(" in said
-
-
-def copy_of_then(name: str, module: str, text: str) -> None:
-    """Write those files of an earlier release's copy that `check` reads."""
-    (Path("copy") / "raft_threads").mkdir(parents=True)
-    (Path("copy") / "exercise.json").write_text(f'{{"exercise": "{name}", "project": "/its/project"}}', "utf-8")
-    (Path("copy") / "raft_threads" / f"{module}.py").write_text(text, encoding="utf-8")
-
-
-@pytest.mark.parametrize("name", OF_AN_EARLIER_RELEASE)
-def test_what_was_written_in_a_copy_of_then_is_still_right(
-    name: str, say: Say, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    copy_of_then(name, *OF_AN_EARLIER_RELEASE[name])
-    monkeypatch.setattr(run_tests, "stages_of", lambda *written: stages_of(*written)[:1])
-    code, said, _ = say("run_demo.py", "exercise", "check", "copy")
-    assert code == 0 and "All green." in said, said
-
-
-def test_what_was_not_written_in_a_copy_of_then_is_still_to_be_written(say: Say) -> None:
-    """Of a module, only the functions that it had then."""
-    for name in ("begin-election", "election"):
-        copy_of_then(name, "election", NOT_WRITTEN_THEN)
-        code, said, _ = say("run_demo.py", "exercise", "check", "copy")
-        assert code == 1 and "Not written yet: 1 of 1. Next:\n   begin_election, " in said
-        shutil.rmtree("copy")
+# Whole modules, and the words of errors
 
 
 @pytest.mark.soak

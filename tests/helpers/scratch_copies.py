@@ -1,0 +1,36 @@
+"""Makes the scratch copy of an exercise, and checks it."""
+
+from __future__ import annotations
+
+import io
+from pathlib import Path
+
+import pytest
+
+from raft_threads.learn.exercises.exercise import all_exercises
+from raft_threads.learn.exercises.rule_or_module.run_tests import check
+from raft_threads.learn.exercises.rule_or_module.scratch_copy import make_scratch
+
+EXERCISES = all_exercises()
+# A check that passes all stages runs up to 2,000 tests. On a busy machine, that takes longer than the usual limit.
+WHOLE_CHECK = pytest.mark.timeout(600)
+RULE = "F2.RequestVote.2.2"
+EMPTY = '    raise NotImplementedError("to be written: is_at_least_as_up_to_date")\n'
+RIGHT = """    return (last_log_term, last_log_index) >= last(log)
+
+
+def last(log):
+    return log.last_term, log.last_index
+"""
+
+
+def copy_for(name: str) -> Path:
+    """Make a scratch copy where commands run; return the file in which to write."""
+    make_scratch(EXERCISES[name], Path("copy"))
+    return Path("copy") / EXERCISES[name].path
+
+
+def checked(name: str) -> tuple[bool, str]:
+    """Check the scratch copy; return whether all is green, and what is said."""
+    out = io.StringIO()
+    return check(EXERCISES[name], Path("copy").absolute(), out), out.getvalue()

@@ -1,0 +1,91 @@
+"""The scratch copies that an earlier release has made, and its names for the exercises, still work."""
+
+from __future__ import annotations
+
+import shutil
+from pathlib import Path
+
+import pytest
+from commands_in_process import Say
+from scratch_copies import EXERCISES
+
+from raft_threads.learn.exercises.exercise import FORMER_NAMES, exercise_named
+from raft_threads.learn.exercises.rule_or_module import run_tests
+from raft_threads.learn.exercises.rule_or_module.run_tests import stages_of
+
+# Solutions in the files of an earlier release, which had other names for modules, fields and methods.
+OF_AN_EARLIER_RELEASE = {
+    "begin-election": (
+        "election",
+        """
+from raft_threads.options import Options
+from raft_threads.state import Role, State
+
+def begin_election(state: State, told_to_stand: bool = False) -> None:
+    state.current_term += 1
+    state.role, state.leader_id, state.voted_for = Role.CANDIDATE, None, state.id
+    state.votes = {state.id: True}
+    state.pre_votes, state.told_to_stand = None, told_to_stand
+""",
+    ),
+    "append-entries-request": (
+        "replication",
+        """
+def append_entries_request(state, peer, max_entries, max_bytes):
+    previous = state.next_index[peer] - 1
+    entries = entries_to_send(state.log, previous + 1, max_entries, max_bytes)
+    term = state.log.term_at(previous)
+    return AppendEntries(state.current_term, state.id, previous, term, entries, state.commit_index)
+""",
+    ),
+    "majority": (
+        "configuration",
+        """
+class Configuration:
+    def is_majority(self, agreeing):
+        return all(2 * sum(each.id in agreeing for each in members) > len(members) for members in self._sets())
+
+    def _sets(self):
+        return (self.members,) if self.new_members is None else (self.members, self.new_members)
+""",
+    ),
+}
+NOT_WRITTEN_THEN = """
+def begin_election(state, told_to_stand=False):
+    \"\"\"Begin an election.\"\"\"
+    raise NotImplementedError("begin_election: begin an election; see §5.2")
+"""
+
+
+@pytest.mark.parametrize("name", FORMER_NAMES)
+def test_an_exercise_has_its_former_name_too(name: str, say: Say) -> None:
+    exercise = exercise_named(name)
+    assert exercise == EXERCISES[FORMER_NAMES[name]]
+    code, said, _ = say("run_demo.py", "exercise", "solution", name)
+    assert code == 0 and f"def {exercise.functions[0].rpartition('.')[2]}(" in said
+
+
+def copy_of_then(name: str, module: str, text: str) -> None:
+    """Write those files of an earlier release's copy that `check` reads."""
+    (Path("copy") / "raft_threads").mkdir(parents=True)
+    (Path("copy") / "exercise.json").write_text(f'{{"exercise": "{name}", "project": "/its/project"}}', "utf-8")
+    (Path("copy") / "raft_threads" / f"{module}.py").write_text(text, encoding="utf-8")
+
+
+@pytest.mark.parametrize("name", OF_AN_EARLIER_RELEASE)
+def test_what_was_written_in_a_copy_of_then_is_still_right(
+    name: str, say: Say, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    copy_of_then(name, *OF_AN_EARLIER_RELEASE[name])
+    monkeypatch.setattr(run_tests, "stages_of", lambda *written: stages_of(*written)[:1])
+    code, said, _ = say("run_demo.py", "exercise", "check", "copy")
+    assert code == 0 and "All green." in said, said
+
+
+def test_what_was_not_written_in_a_copy_of_then_is_still_to_be_written(say: Say) -> None:
+    """Of a module, only the functions that it had then."""
+    for name in ("begin-election", "election"):
+        copy_of_then(name, "election", NOT_WRITTEN_THEN)
+        code, said, _ = say("run_demo.py", "exercise", "check", "copy")
+        assert code == 1 and "Not written yet: 1 of 1. Next:\n   begin_election, " in said
+        shutil.rmtree("copy")
