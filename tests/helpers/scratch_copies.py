@@ -12,7 +12,8 @@ from raft_threads.learn.exercises.rule_or_module.run_tests import check
 from raft_threads.learn.exercises.rule_or_module.scratch_copy import make_scratch
 
 EXERCISES = all_exercises()
-# A check that passes all stages runs up to 2,000 tests. On a busy machine, that takes longer than the usual limit.
+# A green check runs up to 2,000 tests, even with only its first stage: it then looks for what the answer leaves out.
+# On a busy machine, that takes longer than the usual limit.
 WHOLE_CHECK = pytest.mark.timeout(600)
 RULE = "F2.RequestVote.2.2"
 EMPTY = '    raise NotImplementedError("to be written: is_at_least_as_up_to_date")\n'

@@ -104,6 +104,7 @@ def test_a_scratch_copy_is_made_and_the_learner_is_told_how_to_go_on(say: Say, t
     assert code == 1 and "Not written yet: 1 of 1. Next:\n   is_at_least_as_up_to_date, " in said
 
 
+@WHOLE_CHECK
 @pytest.mark.usefixtures("say")
 def test_right_and_wrong_are_told_apart_whatever_else_is_in_the_copy(monkeypatch: pytest.MonkeyPatch) -> None:
     """Tests, and all but the functions to be written, are the project's: a conftest.py in the copy changes nothing."""
@@ -216,6 +217,7 @@ def test_the_exit_code_is_the_verdict_even_if_its_reader_has_left(tmp_path: Path
     assert ended.returncode == code
 
 
+@WHOLE_CHECK
 @pytest.mark.usefixtures("say")
 def test_the_papers_own_way_to_decrement_next_index_is_right(monkeypatch: pytest.MonkeyPatch) -> None:
     """§5.3. It is only slower: one entry at a time."""
@@ -244,6 +246,7 @@ def test_an_exercise_on_figure_2_has_no_tests_of_later_sections(name: str) -> No
     assert tests and not [test for test in tests if re.search(r"/test_(section_[678]|figure_1\d|diss)", test)]
 
 
+@WHOLE_CHECK
 @pytest.mark.usefixtures("say")
 @pytest.mark.parametrize(("name", "is_right"), [("F2.Followers.2", True), ("F13.Followers.1", False)])
 def test_a_function_of_two_rules_is_judged_by_the_rule_of_the_exercise(

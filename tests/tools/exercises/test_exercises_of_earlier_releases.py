@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 from commands_in_process import Say
-from scratch_copies import EXERCISES
+from scratch_copies import EXERCISES, WHOLE_CHECK
 
 from raft_threads.learn.exercises.exercise import FORMER_NAMES, exercise_named
 from raft_threads.learn.exercises.rule_or_module import run_tests
@@ -72,6 +72,7 @@ def copy_of_then(name: str, module: str, text: str) -> None:
     (Path("copy") / "raft_threads" / f"{module}.py").write_text(text, encoding="utf-8")
 
 
+@WHOLE_CHECK
 @pytest.mark.parametrize("name", OF_AN_EARLIER_RELEASE)
 def test_what_was_written_in_a_copy_of_then_is_still_right(
     name: str, say: Say, monkeypatch: pytest.MonkeyPatch

@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from scratch_copies import EMPTY, EXERCISES, RIGHT, RULE, checked, copy_for
+from scratch_copies import EMPTY, EXERCISES, RIGHT, RULE, WHOLE_CHECK, checked, copy_for
 from terminals import Terminal
 
 from raft_threads.learn.exercises.exercise import read_source
@@ -24,6 +24,7 @@ def said_of(body: str, monkeypatch: pytest.MonkeyPatch, *edit: str) -> tuple[boo
     return checked(RULE)
 
 
+@WHOLE_CHECK
 @pytest.mark.usefixtures("say")
 @pytest.mark.parametrize(
     "edit",

@@ -4,6 +4,7 @@ import io
 import textwrap
 
 import pytest
+from scratch_copies import WHOLE_CHECK
 
 from raft_threads.learn.exercises.exercise import PROJECT, all_exercises, emptied, functions_in, missing_in, read_source
 from raft_threads.learn.exercises.rule_or_module import run_tests
@@ -176,7 +177,7 @@ def said_of(name, answer, directory):
     return said.getvalue()
 
 
-@pytest.mark.timeout(600)
+@WHOLE_CHECK
 @pytest.mark.parametrize(
     "name",
     [pytest.param(name, marks=pytest.mark.repeats if name in IN_CI else pytest.mark.soak) for name in PLAIN_ANSWERS],
@@ -236,6 +237,7 @@ def test_a_green_answer_is_told_in_one_line_what_it_leaves_out_and_no_more(answe
     assert line == f"Optional, and missing from yours: {missing}."
 
 
+@WHOLE_CHECK
 @pytest.mark.usefixtures("only_the_first_stage")
 def test_an_omission_that_no_list_foresees_is_told_by_the_test_that_shows_it(tmp_path):
     """A log may have no entries, but a snapshot."""
