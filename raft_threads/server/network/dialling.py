@@ -29,8 +29,6 @@ LONGEST_WAIT = 3600.0
 class _TimedOut(*{socket.timeout, TimeoutError}):  # type: ignore[misc]
     """No address has accepted in time. Programs catch either class, and only from Python 3.10 on are they the same."""
 
-    errno = errno.ETIMEDOUT
-
 
 class Interruption:
     """Ends a server's attempts to connect when it stops. On a slow network, they may take many seconds."""
@@ -171,7 +169,7 @@ def connect_to_any(
     """
     head_start = seconds_until(deadline) / (2 * len(places))
     waiting = list(places)
-    problem: OSError = _TimedOut("timed out")
+    problem: OSError = _TimedOut(errno.ETIMEDOUT, "timed out")
     with selectors.DefaultSelector() as attempts:
         try:
             while waiting or attempts.get_map():
