@@ -158,7 +158,7 @@ def status(client: Client, arguments: argparse.Namespace) -> int:
     else:
         print("\n".join(table(reports, arguments.wide or has_room_for(table(reports)[: len(reports) + 1]))))
     answers = [report.status for report in reports if report.status]
-    lacks_leader = 2 * len(answers) <= len(reports) or not any(answer.leader for answer in answers)
+    lacks_leader = not any(answer.role == "leader" for answer in answers)
     if answers and lacks_leader and not notes and not arguments.json:  # a note names a more definite cause
         notes = [how_many_answered(len(answers), len(reports))]
     for note in notes:

@@ -1,26 +1,92 @@
-"""Only one of three servers is running, so there can be no leader (§5.2). Clients say what they have seen."""
+"""A call gets no result. A majority is needed for a leader (§5.2), but clients say so only if servers are silent."""
+
+from contextlib import ExitStack
 
 import pytest
-from raw_sockets import free_addresses
+from fake_cluster import FirstThrow, HastyClock
+from raw_sockets import PATIENCE, Listening, free_addresses
 
-from raft_threads import NotExecuted
-from raft_threads.cli.programs import main
-from raft_threads.server.process.raft_server import KeyValueServer
+from raft_threads import Client, NotExecuted, parse_cluster
+from raft_threads.learn.simulation.client import SimulatedConnection
+from raft_threads.server.network.client_messages import (
+    Outcome,
+    Progress,
+    ProgressRequest,
+    Refusal,
+    ServerStatus,
+    StatusRequest,
+)
+from raft_threads.server.network.connection import ConnectionLost
+from raft_threads.server.system.runtime import Runtime
 
-MAJORITY = "and 1 answered; a leader needs a majority of the whole cluster"
+MAJORITY = "a leader needs a majority of the whole cluster"
+NONE_LEADS = "we asked 3 servers, and all answered, but none of them leads; their logs show why"
+ONLY_ONE = "we asked 1 server, and it answered, but does not lead; its log shows why"
+# What n1, n2 and n3 do, how many of them the client knows, the host that it has for them, and the hint.
+# A server is down, waits for an election, leads but is too slow, or names another server as the leader.
+CASES = {
+    "a slow leader": ("leads n1 n1", 3, "127.0.0.1", ""),
+    "a leader without followers": ("leads down down", 3, "127.0.0.1", ""),
+    "two are down": ("waits down down", 3, "127.0.0.1", f"we asked 3 servers, and 1 answered; {MAJORITY}"),
+    "no election yet": ("waits waits waits", 3, "127.0.0.1", NONE_LEADS),
+    "the client knows only one": ("waits down down", 1, "127.0.0.1", ONLY_ONE),
+    "two addresses for each": ("n2 n3 waits", 3, "localhost", NONE_LEADS),
+    "two for a silent one": ("n2 down down", 3, "localhost", f"we asked 3 servers, and 1 answered; {MAJORITY}"),
+}
+
+
+def server_that(does, name, addresses):
+    leader = {"leads": name, "waits": None}.get(does, does)
+
+    def answer(sender, request):
+        if isinstance(request, StatusRequest):
+            return ServerStatus(name, "leader" if does == "leads" else "follower", 1, leader, 0, 0, 0)
+        if does == "leads":
+            return Refusal(Outcome.UNKNOWN, "the command is committed, but not applied")
+        return Refusal(Outcome.NOT_LEADER, "not the leader", leader, leader and str(addresses[leader]))
+
+    return Listening(answer, addresses[name])
+
+
+@pytest.mark.usefixtures("patient_clients")
+@pytest.mark.parametrize("doings, known, host, hint", CASES.values(), ids=list(CASES))
+def test_the_hint_of_a_client_and_of_status_depends_on_who_has_answered(say, doings, known, host, hint):
+    addresses = free_addresses("n1", "n2", "n3")
+    listed = ",".join(f"{name}={host}:{addresses[name].port}" for name in list(addresses)[:known])
+    runtime = Runtime(random=FirstThrow(), time=HastyClock())
+    with ExitStack() as servers, Client(parse_cluster(listed), timeout=3 * PATIENCE, runtime=runtime) as client:
+        for name, does in zip(addresses, doings.split()):
+            if does != "down":
+                servers.enter_context(server_that(does, name, addresses))
+        with pytest.raises(NotExecuted) as failure:
+            client.put("x", "1")
+        status = say("status", "--cluster", listed, "--timeout", "60")
+    assert str(failure.value).removesuffix(")").partition("; ")[2] == hint
+    assert (status.code, status.err.strip()) == (0, hint)
+
+
+def test_a_leader_that_says_that_it_is_still_working_has_answered(cluster, monkeypatch):
+    def exchange(connection, request, timeout):
+        if isinstance(request, ProgressRequest):
+            return Progress(working=True)
+        connection.patience.is_working(timeout)
+        raise ConnectionLost("timed out")
+
+    monkeypatch.setattr(SimulatedConnection, "exchange", exchange)
+    with pytest.raises(NotExecuted, match=r"timed out\)$"):
+        cluster.client().get("x")
+
+
+@pytest.mark.usefixtures("patient_clients")
+def test_a_server_that_rejects_the_client_is_not_called_silent():
+    with Listening() as n1:
+        client = Client({"n1": n1.address}, cluster_name="other", timeout=PATIENCE, runtime=Runtime(time=HastyClock()))
+        with client, pytest.raises(NotExecuted, match=r"not 'other'\)$"):
+            client.get("x")
 
 
 def test_a_client_says_how_many_servers_have_answered(cluster):
     cluster.crash("n2")
     cluster.crash("n3")
-    with pytest.raises(NotExecuted, match=f"no leader answered .* we asked 3 servers, {MAJORITY}"):
+    with pytest.raises(NotExecuted, match=f"no leader answered .* we asked 3 servers, and 1 answered; {MAJORITY}"):
         cluster.client().put("x", "1")
-
-
-@pytest.mark.parametrize("known, asked", [("n1 n2 n3", "3 servers"), ("n1", "1 server")])
-def test_status_says_so_too_and_counts_only_the_servers_that_it_knows(tmp_path, capsys, known, asked):
-    addresses = free_addresses("n1", "n2", "n3")
-    listed = ",".join(f"{name}={addresses[name]}" for name in known.split())
-    with KeyValueServer("n1", addresses, tmp_path):
-        assert main(["status", "--cluster", listed, "--timeout", "60"]) == 0
-    assert capsys.readouterr().err == f"we asked {asked}, {MAJORITY}\n"

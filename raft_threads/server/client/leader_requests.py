@@ -35,6 +35,7 @@ from raft_threads.server.network.connection import (
     ConnectionLost,
     OtherCluster,
     Patience,
+    TurnedAway,
 )
 from raft_threads.server.network.transport import REFUSED_US
 from raft_threads.server.network.wire import Message, checksum_of
@@ -87,6 +88,8 @@ class LeaderRequests:
     def __init__(self, cluster: Mapping[str, Address], connect: Connect, runtime: Runtime) -> None:
         """Look for the leader in `cluster`. `connect` opens a connection to one of its servers."""
         self._cluster = cluster
+        # Whose address each one is. A server may have two: localhost in our list, and 127.0.0.1 in a redirect.
+        self._server_at = {address: server for server, address in cluster.items()}
         self._connections = LeaderConnections(cluster.values(), connect, runtime)
         self._connect = connect
         self._runtime = runtime
@@ -111,19 +114,20 @@ class LeaderRequests:
         doubt: Optional[str] = None
         hint: Optional[Address] = None
         problem = ""
-        asked: dict[Address, bool] = {}  # the servers of this call, and whether each has answered
+        seen = _Seen()
         failures = timeouts = 0
         began = self._time.monotonic()
         while True:
             left = deadline.remaining()
             stretch = self._stretch_after(timeouts, self._time.monotonic() - began)
             try:
-                return self._attempt(kind, make, hint, deadline, repeating, stretch, asked)
+                return self._attempt(kind, make, hint, deadline, repeating, stretch, seen)
             except _NoAnswer as answer:
                 hint = answer.hint
                 timeouts += left - deadline.remaining() >= stretch * min(CONNECT_TIMEOUT, ATTEMPT_TIMEOUT)
                 if _says_more(answer, problem, deadline):
                     problem = str(answer)
+                    seen.knows_cause = isinstance(answer.__cause__, TurnedAway) or problem.startswith(MACHINE_FAILED)
                 if answer.outcome is Outcome.SESSION_EXPIRED:
                     raise (SessionExpired(problem) if doubt is None else no_result(problem, doubt)) from answer
                 if answer.outcome is Outcome.UNKNOWN:
@@ -133,7 +137,15 @@ class LeaderRequests:
                 if answer.final or (final and answer.outcome is Outcome.FAILED):
                     raise no_result(problem, doubt) from answer
             failures += 1
-            self.back_off(failures, deadline, _with_who_answered(problem, asked), doubt)
+            self.back_off(failures, deadline, self._with_who_answered(problem, seen), doubt)
+
+    def _with_who_answered(self, problem: str, seen: _Seen) -> str:
+        """Return `problem`, with a hint if the call has found neither a leader nor the cause of its failure."""
+        if seen.leader_answered or seen.knows_cause:
+            return problem
+        asked = {self._server_at.get(address, address) for address in seen.asked}
+        answered = {self._server_at.get(address, address) for address in seen.asked if seen.asked[address]}
+        return f"{problem}; {how_many_answered(len(answered), len(asked))}"
 
     def _stretch_after(self, timeouts: int, seconds: float) -> float:
         """Return by how much to stretch the timeouts of a call that has had this many of them, within `seconds`."""
@@ -166,13 +178,14 @@ class LeaderRequests:
         deadline: Deadline,
         repeating: Repeating,
         stretch: float,
-        asked: dict[Address, bool],
+        seen: _Seen,
     ) -> M:
         """Ask one server. `stretch` multiplies the times after which we try another one. Raises _NoAnswer."""
         began = self._time.monotonic()
         to_connect = min(stretch, LONGEST_ATTEMPT_TIMEOUT / ATTEMPT_TIMEOUT) * CONNECT_TIMEOUT
+        to_connect = max(0.01, min(to_connect, deadline.remaining()))
         try:
-            address, connection = self._connections.take(hint, max(0.01, min(to_connect, deadline.remaining())), asked)
+            address, connection = self._connections.take(hint, to_connect, seen.asked)
         except CannotConnect as error:
             raise _NoAnswer(Outcome.NOT_LEADER, str(error), final=isinstance(error, OtherCluster)) from error
         timeout = max(0.01, min(deadline.remaining(), LONGEST_REQUEST_TIMEOUT))
@@ -180,18 +193,20 @@ class LeaderRequests:
         request = make(timeout)
         # Not a method: with that cycle of references, a client that is dropped would keep its connections open.
         is_working = partial(_is_working, self._connect, self._runtime, address, request)
-        connection.patience = Patience(timeout + GRACE, is_working)
+        connection.patience = Patience(timeout + GRACE, lambda seconds: seen.note_progress(is_working(seconds)))
         try:
             answer = connection.exchange(request, silence + GRACE)
         except ConnectionLost as error:
             self._connections.did_not_lead(address, connection)
             raise _NoAnswer(Outcome.UNKNOWN, f"the server stopped answering: {error}") from error
-        asked[address] = True
+        seen.asked[address] = True
         if isinstance(answer, kind):
             self._connections.answered(address, connection)
             enough = 4 * (self._time.monotonic() - began) / ATTEMPT_TIMEOUT  # the next one may take longer
             self._stretch = max(1.0, min(stretch, enough))
             return answer
+        if isinstance(answer, Refusal) and answer.outcome is not Outcome.NOT_LEADER:
+            seen.leader_answered = True
         raise self._refused(answer, address, connection)
 
     def _refused(self, answer: Message, address: Address, connection: Connection) -> _NoAnswer:
@@ -221,6 +236,7 @@ class LeaderRequests:
             if refusal.leader_address is not None:
                 address = parse_address(refusal.leader_address)
                 if not address.is_everywhere:
+                    self._server_at.setdefault(address, refusal.leader_id or str(address))
                     self._connections.learn(address)
                     told = address
         except ValueError:
@@ -260,17 +276,14 @@ def _has_failed_or_rejects_us(problem: str) -> bool:
     return problem.startswith(MACHINE_FAILED) or REFUSED_US in problem
 
 
-def _with_who_answered(problem: str, asked: Mapping[Address, bool]) -> str:
-    """Return `problem` with a hint, unless it is one that more running servers would not solve."""
-    if _has_failed_or_rejects_us(problem) or "key file" in problem:
-        return problem
-    return f"{problem}; {how_many_answered(sum(asked.values()), len(asked))}"
-
-
 def how_many_answered(answered: int, asked: int) -> str:
     """Return a hint on why there is no leader. It names no size of the cluster: we may lack some of the addresses."""
     servers = "1 server" if asked == 1 else f"{asked} servers"
-    return f"we asked {servers}, and {answered} answered; a leader needs a majority of the whole cluster"
+    if answered < asked:
+        return f"we asked {servers}, and {answered} answered; a leader needs a majority of the whole cluster"
+    if asked == 1:
+        return "we asked 1 server, and it answered, but does not lead; its log shows why"
+    return f"we asked {servers}, and all answered, but none of them leads; their logs show why"
 
 
 def no_result(text: str, doubt: Optional[str]) -> NoResult:
@@ -280,6 +293,23 @@ def no_result(text: str, doubt: Optional[str]) -> NoResult:
         if doubt is None
         else OutcomeUnknown(f"{text}; an earlier attempt may have succeeded: {doubt}")
     )
+
+
+class _Seen:
+    """What one call has seen of the servers. It decides which hint the call's error gets."""
+
+    def __init__(self) -> None:
+        # The addresses that the call has tried, and whether each has answered.
+        self.asked: dict[Address, bool] = {}
+        # Whether a server has accepted the request as leader, even if it had no result in time.
+        self.leader_answered = False
+        # Whether the error to report is that a server turns us away, or that its state machine has failed.
+        self.knows_cause = False
+
+    def note_progress(self, is_working: bool) -> bool:
+        """Return `is_working`. A server that works on our request has accepted it as leader."""
+        self.leader_answered |= is_working
+        return is_working
 
 
 class _NoAnswer(Exception):
