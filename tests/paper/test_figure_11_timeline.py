@@ -54,6 +54,17 @@ def test_the_leader_first_creates_c_old_new():
     assert (leading.log.configuration_index, leading.commit_index) == (2, 1)
 
 
+@pytest.mark.rule("S6.1")
+def test_even_a_change_of_one_server_begins_with_c_old_new():
+    """S6.1: Two leaders could each remove one server, and their configurations would then differ in two."""
+    servers = begin_cluster("S1", "S2", "S3", "S4")
+    stand(servers, "S1", "S2", "S3")
+    replicate(servers, "S1", "S2", "S3")
+    begin_change(servers, "S1", "S1", "S2", "S3")
+    why = "without C_old,new, two leaders' changes can have majorities that don't overlap"
+    assert servers["S1"].configuration.is_joint, why
+
+
 @pytest.mark.rule("S6.6")
 def test_c_old_new_is_in_force_on_each_server_before_it_is_committed():
     """S6.6: Once a server adds the entry to its log, it uses that configuration for all future decisions."""
@@ -198,7 +209,8 @@ def test_a_leader_outside_of_c_new_steps_down_once_c_new_is_committed_and_not_be
     servers = until_new_is_created()
     leading = servers["S1"]
     membership.advance_change(leading)
-    assert leading.role is Role.LEADER
+    why = "until C_new is committed, the removed leader may be the only server that can lead"
+    assert leading.role is Role.LEADER, why
     replicate(servers, "S1", "S3", "S4")
     membership.advance_change(leading)
     assert (leading.role, leading.leader_id, leading.current_term) == (Role.FOLLOWER, None, 1)

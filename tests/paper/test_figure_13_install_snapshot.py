@@ -380,7 +380,8 @@ def test_each_chunk_restarts_the_election_timer(reply, restarts):
     """F13.Followers.1: Each chunk shows the follower that its leader is alive."""
     restarted = election.restarts_election_timer(reply, request_term=3)
 
-    assert restarted == restarts
+    why = "the current leader's chunks must delay an election, and a deposed one's must not"
+    assert restarted == restarts, why
 
 
 def test_a_candidate_gives_up_its_election_when_the_leader_of_its_term_sends_a_snapshot():

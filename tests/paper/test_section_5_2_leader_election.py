@@ -14,21 +14,21 @@ FOUR, SIX = FIVE[:4], (*FIVE, "n6")
 
 @pytest.mark.rule("F2.Followers.2")
 @pytest.mark.parametrize(
-    "reply, restarts",
+    "reply, restarts, why",
     [
-        (AppendEntriesReply(term=3, success=True), True),
-        (AppendEntriesReply(term=3, success=False), True),
-        (AppendEntriesReply(term=4, success=False), False),
-        (RequestVoteReply(term=3, vote_granted=True), True),
-        (RequestVoteReply(term=3, vote_granted=False), False),
+        (AppendEntriesReply(term=3, success=True), True, "the leader is alive, so no election is needed"),
+        (AppendEntriesReply(term=3, success=False), True, "the leader is alive, even if its entries don't fit our log"),
+        (AppendEntriesReply(term=4, success=False), False, "a deposed leader must not delay the next election"),
+        (RequestVoteReply(term=3, vote_granted=True), True, "the candidate that has our vote needs time to win"),
+        (RequestVoteReply(term=3, vote_granted=False), False, "a candidate that we deny must not delay our election"),
     ],
     ids=["entries appended", "entries do not fit the log", "an old leader", "vote granted", "vote denied"],
 )
-def test_the_current_leader_and_a_candidate_that_gets_the_vote_restart_the_election_timer(reply, restarts):
+def test_the_current_leader_and_a_candidate_that_gets_the_vote_restart_the_election_timer(reply, restarts, why):
     """F2.Followers.2: A follower that hears from the current leader, or grants its vote, starts no election."""
     restarted = election.restarts_election_timer(reply, request_term=3)
 
-    assert restarted == restarts
+    assert restarted == restarts, why
 
 
 # Paragraph 2: to begin an election

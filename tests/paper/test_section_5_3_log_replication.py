@@ -99,7 +99,8 @@ def test_a_follower_refuses_a_heartbeat_unless_it_has_the_entry_before_it(prev, 
     reply = replication.handle_append_entries(n2, request)
 
     assert reply.success == fits
-    assert terms_of(n2.log) == [1, 1]
+    why = "a heartbeat may be late, so it must not delete entries that n2 has acknowledged"
+    assert terms_of(n2.log) == [1, 1], why
 
 
 @pytest.mark.rule("F2.AppendEntries.2")
@@ -122,6 +123,21 @@ def test_a_follower_refuses_entries_unless_it_has_the_one_before_them(prev, term
 
 
 @pytest.mark.rule("F2.AppendEntries.3")
+def test_a_follower_deletes_a_conflict_but_no_entry_that_it_has_acknowledged_to_this_leader():
+    """F2.AppendEntries.3: The leader may have committed what n2 has acknowledged, so a late request deletes nothing."""
+    n2 = server(1, 2, id="n2", current_term=3)
+    late, newer = append_entries(3, term=3, prev=(1, 1)), append_entries(3, 3, 3, term=3, prev=(1, 1))
+
+    replication.handle_append_entries(n2, newer)
+    acknowledged = terms_of(n2.log)
+    replication.handle_append_entries(n2, late)
+
+    assert acknowledged == [1, 3, 3, 3]
+    why = f"n2 had acknowledged 4 entries, but a late AppendEntries left its log with {n2.log.last_index}"
+    assert terms_of(n2.log) == acknowledged, why
+
+
+@pytest.mark.rule("F2.AppendEntries.3")
 def test_a_conflicting_entry_and_all_that_follow_it_are_deleted():
     """F2.AppendEntries.3: A follower deletes an entry whose term differs from the leader's, and all later ones."""
     n2 = server(1, 1, 2, 2, 2, id="n2", current_term=3)
@@ -132,7 +148,8 @@ def test_a_conflicting_entry_and_all_that_follow_it_are_deleted():
 
     assert reply.success
     assert terms_of(n2.log) == [1, 1, 3]
-    assert n2.log.entry_at(2) is entry_2
+    why = "entry 2 was deleted and appended again, although it did not conflict"
+    assert n2.log.entry_at(2) is entry_2, why
 
 
 @pytest.mark.rule("F2.AppendEntries.3")
@@ -160,7 +177,8 @@ def test_only_new_entries_are_appended_and_a_late_message_deletes_nothing(sent, 
     reply = replication.handle_append_entries(n2, request)
 
     assert reply.success
-    assert terms_of(n2.log) == terms
+    why = f"n2 must keep what it has acknowledged, and add what is new; it has {terms_of(n2.log)}"
+    assert terms_of(n2.log) == terms, why
 
 
 @pytest.mark.rule("F2.Leaders.3.1")

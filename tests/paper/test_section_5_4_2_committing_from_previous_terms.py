@@ -13,7 +13,8 @@ def test_an_entry_of_an_earlier_term_is_not_committed_by_counting_replicas():
 
     replication.advance_commit_index(n1)
 
-    assert n1.commit_index == 0
+    why = "an earlier term's entry can be overwritten even if a majority stores it (Fig. 8)"
+    assert n1.commit_index == 0, why
 
 
 @pytest.mark.rule("F2.Leaders.4")

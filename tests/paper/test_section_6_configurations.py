@@ -32,7 +32,8 @@ def test_joint_consensus_needs_a_majority_of_each_configuration(servers, decide)
     """S6.4: A decision needs two of the three servers of C_old, and two of the three servers of C_new."""
     is_majority = C_OLD_NEW.is_majority(servers)
 
-    assert is_majority == decide
+    why = "C_old,new needs a majority of each, or one term could have two leaders (Fig. 10)"
+    assert is_majority == decide, why
 
 
 @pytest.mark.rule("S6.4")

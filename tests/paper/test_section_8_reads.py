@@ -46,7 +46,8 @@ def test_before_its_no_op_is_committed_a_leader_cannot_know_what_is_committed_an
 
     read_index = reads.read_index(n1)
 
-    assert read_index == index
+    why = f"this read must wait for entry {index}, not {read_index}, to see all that may be committed"
+    assert read_index == index, why
 
 
 def test_a_leader_without_an_entry_of_its_term_waits_for_one_before_it_answers():
@@ -85,7 +86,8 @@ def test_a_read_is_answered_after_a_majority_has_answered_heartbeats_sent_after_
 
     confirmed = reads.leadership_is_confirmed(n1, read_round=2)
 
-    assert confirmed == is_confirmed
+    why = "n1 may be deposed, and its data stale, until a majority answers this read's round"
+    assert confirmed == is_confirmed, why
     assert reads.may_be_answered(n1, index=1, read_round=2) == is_confirmed
 
 

@@ -1,0 +1,62 @@
+"""If a learner makes a mistake that a chapter calls tempting, the first failure explains it in Raft's terms."""
+
+import pytest
+from scratch_copies import EXERCISES, WHOLE_CHECK, checked, copy_for
+
+from raft_threads.learn.exercises.exercise import PROJECT, read_source
+
+# The exercise, a part of our answer, what the learner writes instead, and what the check must say.
+MISTAKES = {
+    "a denied vote restarts the timer": ("F2.Followers.2", " and reply.vote_granted", "", "we deny must not delay"),
+    "any leader restarts the timer": ("F2.Followers.2", "reply.term == request_term", "True", "a deposed leader"),
+    "always truncate": (
+        "F2.AppendEntries.3",
+        "first_conflict(log, entries)",
+        "entries and entries[0].index",
+        "n2 had acknowledged 4 entries, but a late AppendEntries left its log with 2",
+    ),
+    "always truncate in the handler": (
+        "F2.AppendEntries.1",
+        "delete_conflicting_entries(state.log, request.entries)",
+        "state.log.delete_from(request.prev_log_index + 1)",
+        "must not delete entries that n2 has acknowledged",
+    ),
+    "commit an entry of any term": (
+        "F2.Leaders.4",
+        " and state.log.term_at(n) == state.current_term",
+        "",
+        "can be overwritten even if a majority stores it (Fig. 8)",
+    ),
+    "one server at a time": (
+        "S6.1",
+        "Configuration(state.configuration.members, catch_up.new_members)",
+        "Configuration(catch_up.new_members) if len(set(state.configuration.members) ^ set(catch_up.new_members)) == 1"
+        " else Configuration(state.configuration.members, catch_up.new_members)",
+        "majorities that don't overlap",
+    ),
+    "pool both configurations": ("S6.4", "for ids in self.sets])", "for ids in [set(self.servers)]])", "two leaders"),
+    "read before the no-op": (
+        "S8.6",
+        "state.log.term_at(state.commit_index) == state.current_term",
+        "True",
+        "to see all that may be committed",
+    ),
+    "read without heartbeats": (
+        "S8.8",
+        " and state.configuration.is_majority(answered | {state.id})",
+        "",
+        "may be deposed, and its data stale",
+    ),
+}
+
+
+@WHOLE_CHECK
+@pytest.mark.parametrize("name, ours, theirs, explanation", MISTAKES.values(), ids=list(MISTAKES))
+def test_the_first_failure_says_what_goes_wrong(tmp_path, monkeypatch, name, ours, theirs, explanation):
+    monkeypatch.chdir(tmp_path)
+    answer = read_source(PROJECT / EXERCISES[name].path).replace(ours, theirs)
+    copy_for(name).write_text(answer, encoding="utf-8")
+    is_green, said = checked(name)
+    assert not is_green
+    first_failure = said.split("      test_")[1]
+    assert explanation in first_failure and " ..." not in first_failure
