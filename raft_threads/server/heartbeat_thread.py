@@ -38,7 +38,7 @@ class HeartbeatThread(PeerThread):
         """Return when we will have sent the peer nothing for too long, or when a copy is due, if that is earlier."""
         if self._state.role is not Role.LEADER and not self.asks_for_vote():
             return NEVER
-        heartbeat_at = max(self._first.sent_at, self.sent_at) + self._silence
+        heartbeat_at = max(self._first.sent_at, self.sent_at, self._monitor.pre_vote_began_at) + self._silence
         if self.peer_patience.is_measuring():  # §5.6
             return min(heartbeat_at, max(self.peer_patience.copy_due_at(self._monitor.timing), self.retry_at))
         return heartbeat_at

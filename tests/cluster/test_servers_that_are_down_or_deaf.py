@@ -3,6 +3,8 @@
 import pytest
 
 from raft_threads import SERVER_OPTIONS, NotExecuted, Timing
+from raft_threads.messages import PreVote
+from raft_threads.server.events import events
 
 pytestmark = pytest.mark.beyond_the_paper
 
@@ -65,3 +67,35 @@ def test_a_transfer_to_a_server_that_is_down_says_so(cluster):
     cluster.crash("n2")
     with pytest.raises(NotExecuted, match="n2 does not answer"):
         cluster.node("n1").transfer_leadership("n2", 5)
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_a_removed_server_asks_each_peer_once_in_each_pre_vote(simulated, seed):
+    cluster = simulated(3, options=SERVER_OPTIONS, timing=Timing(), seed=seed)
+    cluster.elect("n1")
+    cluster.remove("n3")
+    cluster.run_for(3)
+    asked = [sent for sent in cluster.stream.events(events.MessageSent, "n3") if isinstance(sent.message, PreVote)]
+    assert 0 < len(asked) <= 2 * len(cluster.stream.events(events.PreVoteBegan, "n3"))
+
+
+def test_a_request_that_was_lost_in_an_outage_does_not_report_another_one(simulated):
+    cluster = simulated(3, timing=Timing(0.5, 1.0), options=SERVER_OPTIONS)
+    cluster.elect("n1")
+    cluster.replicate("n1", "n2", "n3")
+    cluster.isolate("n3")
+    cluster.run_until_event(events.PeerUnreachable, lambda event: event.server == "n1")
+    cluster.run_for(0.05)  # the retry is lost too, and times out only after a heartbeat has got through
+    cluster.heal()
+    cluster.run_for(2)
+    assert len(cluster.stream.events(events.PeerUnreachable, "n1")) == 1
+
+
+def test_a_peer_that_is_removed_while_a_request_waits_for_it_is_not_reported_as_unreachable(cluster):
+    cluster.elect("n1")
+    cluster.replicate("n1", "n2", "n3")
+    cluster.isolate("n3")
+    cluster.remove("n3")
+    cluster.run_for(2)
+    assert cluster.stream.events(events.MessageDropped, "n1")
+    assert not cluster.stream.events(events.PeerUnreachable, "n1")

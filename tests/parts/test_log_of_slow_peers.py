@@ -75,3 +75,15 @@ def test_a_programs_subclass_gets_no_event_for_each_retry():
         pass
 
     assert events.MessageDropped not in Forwarding().kinds
+
+
+def test_a_server_that_stops_does_not_blame_its_peer_for_the_calls_that_this_ends(caplog):
+    caplog.set_level(logging.INFO)
+    log = LogLines()
+    for server in ("n1", "n3"):
+        log.observe(events.PeerUnreachable(server, 0, None, "n2", REASONS["late"]))
+    log.observe(events.Stopped("n1", 1, None, None))
+    caplog.clear()
+    for server in ("n1", "n3"):
+        log.observe(events.MessageDropped(server, 1, None, "n2", None, "the connection was closed"))
+    assert caplog.messages == ["n3 cannot reach n2: the connection was closed"]
