@@ -12,9 +12,10 @@ import os
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
+from dataclasses import dataclass
 from itertools import takewhile
 from types import FrameType
-from typing import Any, Optional
+from typing import Any, Callable, Optional
 
 # The functions, by file, in which a debugger shows its prompt or evaluates the condition of a breakpoint. VS Code and
 # PyCharm use pydevd.
@@ -85,15 +86,42 @@ def refuse_to_wait_at_a_prompt(what: str) -> None:
 @contextmanager
 def known_at_every_prompt(cluster: object) -> Iterator[None]:
     """Make `cluster` a name in every function: at a breakpoint in a server, it leads to the other servers."""
-    missing = object()
-    before = getattr(builtins, "cluster", missing)
-    builtins.cluster = cluster  # type: ignore[attr-defined]
+    with replaced(builtins, "cluster", lambda before: cluster):
+        yield
+
+
+@dataclass(eq=False)
+class _Replacement:
+    """What an attribute was before, and the function that makes its new value out of that."""
+
+    before: Any
+    make: Callable[[Any], Any]
+
+
+_MISSING = object()
+# For each attribute, the replacements that are in effect, the oldest first.
+_replacements: dict[tuple[int, str], list[_Replacement]] = {}
+
+
+@contextmanager
+def replaced(kind: Any, name: str, make: Callable[[Any], Any]) -> Iterator[None]:
+    """Replace the attribute `name` of `kind` by `make(attribute)`. Blocks may end in any order, as clusters may."""
+    ours = _Replacement(getattr(kind, name, _MISSING), make)
+    setattr(kind, name, make(ours.before))
+    in_effect = _replacements.setdefault((id(kind), name), [])
+    in_effect.append(ours)
     try:
         yield
     finally:
-        del builtins.cluster  # type: ignore[attr-defined]
-        if before is not missing:
-            builtins.cluster = before  # type: ignore[attr-defined]
+        value = ours.before
+        for later in in_effect[in_effect.index(ours) + 1 :]:  # these were made on top of ours
+            later.before = value
+            value = later.make(value)
+        in_effect.remove(ours)
+        if value is _MISSING:
+            delattr(kind, name)
+        else:
+            setattr(kind, name, value)
 
 
 class Breakpoints:

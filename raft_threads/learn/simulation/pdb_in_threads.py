@@ -21,6 +21,7 @@ from typing import Any, Callable, Optional
 from raft_threads.learn.simulation.debuggers import (
     OpenPrompts,
     debugger_behind,
+    replaced,
     stack_of,
     stopped_at,
     watch_running_functions,
@@ -93,17 +94,6 @@ def stop_at_breakpoints(debugger: Any, places: Mapping[tuple[str, int], object])
 
 def _lines_by_file(places: Mapping[tuple[str, int], object]) -> dict[str, list[int]]:
     return {file: [line for other, line in places if other == file] for file, _ in places}
-
-
-@contextmanager
-def replaced(kind: Any, name: str, make: Callable[[Any], Any]) -> Iterator[None]:
-    """Replace the method `name` of `kind` by `make(method)`."""
-    original = getattr(kind, name)
-    setattr(kind, name, make(original))
-    try:
-        yield
-    finally:
-        setattr(kind, name, original)
 
 
 def set_trace(original: Any) -> Any:

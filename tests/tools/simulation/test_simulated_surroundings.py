@@ -2,9 +2,14 @@
 
 from __future__ import annotations
 
+import bdb
+import builtins
+import gc
 import io
+import pdb
 import random
 from collections import Counter
+from itertools import permutations
 from typing import Any
 
 import pytest
@@ -145,3 +150,23 @@ def test_what_happens_around_the_servers_stands_in_the_trace() -> None:
     assert kinds.count(LinksCut) == kinds.count(LinksHealed) == kinds.count(Crashed) == 1
     assert kinds.count(MessageLost) >= 2 and kinds.count(MessageDelivered) >= 4
     assert [record.when for record in records] == sorted(record.when for record in records)
+
+
+@pytest.mark.parametrize("order", list(permutations(range(3))), ids=str)
+def test_clusters_may_stop_in_any_order_and_leave_python_as_it_was(order):
+    def what_they_change():
+        return vars(builtins).get("cluster"), bdb.Bdb.stop_here, pdb.Pdb.interaction, gc.isenabled()
+
+    before = what_they_change()
+    running = {number: SimulatedCluster() for number in range(3)}
+    try:
+        for cluster in running.values():
+            cluster.start()
+        for number in order:
+            assert builtins.cluster is running[max(running)]
+            assert running[number].elect("n1") == "n1"
+            running.pop(number).stop()
+    finally:
+        for cluster in reversed(running.values()):
+            cluster.stop()
+    assert what_they_change() == before
