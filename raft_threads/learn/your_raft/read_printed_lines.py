@@ -97,6 +97,10 @@ class Line(NamedTuple):
     place: Place
     fields: dict[str, Any]
 
+    def number(self, name: str) -> Any:
+        """Return a field to compare with a number, even if it was printed in quotes; None if there is no such field."""
+        return unquoted(self.fields.get(name))
+
 
 class Reader:
     """Reads files, of one server each or of all servers. Counts the lines that say nothing."""
@@ -185,7 +189,7 @@ class Reader:
                     if both := go_tests.see_state():
                         raise BadLines(f"{place}: {' and '.join(both)} print at the same time; {ONE_AT_A_TIME}")
                     has_state, is_other = True, False
-                    runs.see_term(part["term"])
+                    runs.see_term(unquoted(part["term"]))
                     yield Line(runs.number, runs.name, seconds(part.get("time"), place), place, part)
                 elif self._incomplete is None and ("server" in part or "term" in part):
                     self._incomplete = place, "term" if "server" in part else "server"
@@ -201,7 +205,7 @@ def _with_starts_in_their_test(lines: Iterator[Line]) -> Iterator[Line]:
     for line in lines:
         if starts and line.run != starts[0].run and line.run_name.startswith(LAB_TITLE):
             starts = [start._replace(run=line.run, run_name=line.run_name) for start in starts]
-        is_start = line.fields["term"] == 0
+        is_start = line.number("term") == 0
         if not is_start or (starts and line.run != starts[0].run):
             yield from starts
             starts = []
@@ -323,6 +327,15 @@ def fields_of(value: dict[str, Any]) -> dict[str, Any]:
 def field_named(name: str) -> Optional[str]:
     """Return our name for a field: `votedFor`, `VotedFor` and `voted_for` are one."""
     return FIELDS.get(name.replace("_", "").lower())
+
+
+def unquoted(value: Any) -> Any:
+    """Return the whole number in a text like "-1", and any other value as it is."""
+    if isinstance(value, str):
+        with suppress(ValueError):
+            if float(value).is_integer():
+                return int(float(value))
+    return value
 
 
 def seconds(value: Any, place: Place) -> Optional[float]:

@@ -8,7 +8,7 @@ from itertools import chain, islice, takewhile
 from typing import Any, Callable, Optional
 
 from raft_threads.learn.checks.states import CANDIDATE, FOLLOWER, LEADER, UNKNOWN, Entry, ServerState
-from raft_threads.learn.your_raft.read_printed_lines import BadLines, Line, Place
+from raft_threads.learn.your_raft.read_printed_lines import BadLines, Line, Place, unquoted
 from raft_threads.server.system.streams import printable
 
 # How many lines to look at before the first one is judged: what the numbers mean shows soon.
@@ -239,15 +239,15 @@ def entry_in(value: Any, place: Place) -> tuple[int, Optional[str]]:
 
 def _term_and_command(value: Any, place: Place) -> tuple[int, Optional[str]]:
     """Read an entry: a number, [term, command], or an object that has the term."""
-    if type(value) is int:
-        return value, None
-    if isinstance(value, list) and value and type(value[0]) is int:
-        return value[0], command_text(value[1:])
+    if type(term := unquoted(value)) is int:
+        return term, None
+    if isinstance(value, list) and value and type(term := unquoted(value[0])) is int:
+        return term, command_text(value[1:])
     if isinstance(value, dict):
         terms = [name for name in value if name.lower() == "term"]
-        if terms and type(value[terms[0]]) is int:
+        if terms and type(term := unquoted(value[terms[0]])) is int:
             rest = [each for name, each in value.items() if name.lower() not in ("term", "index")]
-            return value[terms[0]], command_text(rest)
+            return term, command_text(rest)
     if isinstance(value, (float, str)) and str(value).replace(".0", "").isdigit():
         return int(float(value)), None
     advice = "print its term, or [term, command]"
@@ -277,7 +277,7 @@ def _index_by_entries(line: Line) -> Optional[int]:
         return None
     # An index of 0 may never have been set, as in many placeholders. Then the next entry tells.
     for position, entry in enumerate(log[:2]):
-        index = entry.get("index", entry.get("Index")) if isinstance(entry, dict) else None
+        index = unquoted(entry.get("index", entry.get("Index"))) if isinstance(entry, dict) else None
         if type(index) is int and index > 0:
             return index - position
     return None
@@ -292,7 +292,7 @@ def first_index_of(lines: list[Line]) -> tuple[int, bool]:
     lowest = min((first for first in told if first is not None), default=None)
     if lowest is not None and (lowest <= 1 or not logs):
         return min(1, lowest), False
-    if any(line.fields.get("commit_index") == -1 for line in lines):
+    if any(line.number("commit_index") == -1 for line in lines):
         return 0, bool(logs)
     return _first_index_by_placeholder(logs), bool(logs)
 
@@ -314,11 +314,11 @@ def _begins_with_placeholder(line: Line) -> bool:
 
 def first_index_by_commit(line: Line) -> Optional[int]:
     """Return the index of a placeholder, if a leader's commit_index tells it: that entry is of the leader's term."""
-    fields, commit = line.fields, line.fields.get("commit_index")
+    fields, commit = line.fields, line.number("commit_index")
     if type(commit) is not int or commit < 1 or role_named(str(fields.get("role")).lower()) != LEADER:
         return None
     terms = [entry_in(value, line.place)[0] for value in fields["log"][: commit + 1]]
-    fits = [first for first in (0, 1) if commit - first < len(terms) and terms[commit - first] == fields["term"]]
+    fits = [first for first in (0, 1) if commit - first < len(terms) and terms[commit - first] == line.number("term")]
     return fits[0] if len(fits) == 1 else None
 
 
@@ -330,7 +330,7 @@ def without_the_run_before(
     terms: dict[str, Any] = {}
     for position, line in enumerate(lines):
         fields = line.fields
-        server, term = str(fields["server"]), fields["term"]
+        server, term = str(fields["server"]), line.number("term")
         is_own_vote = str(fields.get("voted_for", server)) == server
         if (
             (terms.get(server), term) == (0, 1)
@@ -347,14 +347,14 @@ def without_the_run_before(
 
 def _without_terms_before_the_first_election(lines: list[Line], shows_new_leader: Callable[[Line], bool]) -> list[Line]:
     """Leave out what a killed server has printed after its successor's first line: only an election begins a term."""
-    if not lines or lines[0].fields["term"] != 0:
+    if not lines or lines[0].number("term") != 0:
         return lines
     election = next((position for position, line in enumerate(lines) if _is_in_first_election(line)), 0)
     # A slow server may print term 1 late. Then a leader that the run before didn't have shows an earlier election.
     leaders = [line for line in lines[:election] if shows_new_leader(line)]
     won = {_term_in(line) for line in leaders if not _falls_back(line, lines) and not _has_no_start(line, lines)}
     election = next((position for position, line in enumerate(lines) if _term_in(line) in won), election)
-    return [line for line in lines[:election] if line.fields["term"] == 0] + lines[election:]
+    return [line for line in lines[:election] if line.number("term") == 0] + lines[election:]
 
 
 def _falls_back(line: Line, lines: list[Line]) -> bool:
@@ -365,7 +365,7 @@ def _falls_back(line: Line, lines: list[Line]) -> bool:
 
 def _has_no_start(line: Line, lines: list[Line]) -> bool:
     """Return whether other servers print their start, but not this one. The run before may have had more servers."""
-    started = {each.fields["server"] for each in lines if each.fields["term"] == 0}
+    started = {each.fields["server"] for each in lines if each.number("term") == 0}
     return len(started) > 1 and line.fields["server"] not in started
 
 
@@ -374,4 +374,4 @@ def _term_in(line: Line) -> int:
 
 
 def _is_in_first_election(line: Line) -> bool:
-    return line.fields["term"] == 1 and line.fields.get("commit_index") in (None, -1, 0)
+    return line.number("term") == 1 and line.number("commit_index") in (None, -1, 0)

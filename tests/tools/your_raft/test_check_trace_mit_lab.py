@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 import json
+import re
 
 import pytest
 from small_raft import World
 
 
-@pytest.fixture
-def check(say, tmp_path):
+@pytest.fixture(params=[r"\1", r'"\1"'], ids=["numbers", "numbers in quotes"])
+def check(say, tmp_path, request):
     """Run check-trace on a file with these lines."""
 
     def run(*lines, options=()):
-        (tmp_path / "all").write_text("\n".join(lines), encoding="utf-8")
+        text = re.sub(r"(?<=[ \[])(-?\d+)(?=[,\]}])", request.param, "\n".join(lines))
+        (tmp_path / "all").write_text(text, encoding="utf-8")
         return say("check-trace", tmp_path / "all", *options)
 
     return run

@@ -142,6 +142,12 @@ def test_an_id_beside_server_names_no_server(check: Check) -> None:
     assert check(*(f'{{"id":{vote},"server":1,"term":1,"voted_for":{vote}}}' for vote in (2, 3))).code == 1
 
 
+@pytest.mark.parametrize("name", ["sound", "vote-forgotten"])
+def test_numbers_in_quotes_give_the_same_report(check: Check, name: str) -> None:
+    quoted = [json.dumps(json.loads(each, parse_int=str, parse_float=str)) for each in sample(name)]
+    assert check(*quoted) == check(*sample(name))
+
+
 def test_a_role_that_is_a_number_in_quotes_needs_a_name_too(check: Check) -> None:
     assert "--roles follower,candidate,leader" in check(line(1, "2"), line(2, "2")).err
 
