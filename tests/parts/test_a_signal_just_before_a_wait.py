@@ -3,9 +3,12 @@
 CPython then notes the signal, but wakes no thread. `interrupt_main` has the same effect, and needs no luck.
 """
 
+import sys
+
 import pytest
 from processes import run_code
 from raw_sockets import free_addresses
+from terminals import Terminal
 
 WITH_SUCH_A_SIGNAL = """
 import _thread, os, signal, sys, threading, traceback
@@ -81,3 +84,22 @@ def main_thread_waits(waits=main_thread_waits):
 """
     done = run_code(WITH_SUCH_A_SIGNAL + once_it_reads + FIRST_SERVER, "serve", str(tmp_path), "n1")
     assert (done.returncode, done.stderr) == (1, "Stopped.\n")
+
+
+@pytest.mark.parametrize("line", ["put x 1", "get x"])
+def test_it_ends_the_wait_of_a_command_in_the_shell(line):
+    patient_shell = """
+from raft_threads.cli.programs import main_of_demo
+from raft_threads.learn.demo import shell
+shell.COMMAND_TIMEOUT = 3600
+sys.exit(main_of_demo(["shell"]))
+"""
+    with Terminal([sys.executable, "-c", WITH_SUCH_A_SIGNAL + patient_shell, "_sleep_until_over"]) as shell:
+        shell.read_until("raft> ")
+        shell.type("partition 1 | 2 | 3")
+        shell.read_until("raft> ")
+        shell.type(line)
+        shell.read_until("stopped waiting")
+        shell.read_until("raft> ")
+        shell.type("quit")
+        assert shell.end() == 0

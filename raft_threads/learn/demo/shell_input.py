@@ -11,12 +11,13 @@ import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from types import FrameType
-from typing import Any, Optional
+from typing import Any, Callable, Optional
 
+from raft_threads.server.system.signals import waking_main_thread
 from raft_threads.server.system.streams import is_terminal
 from raft_threads.server.system.text_files import encoding_of
 
-# How often to check whether the terminal has been closed (seconds).
+# How often to check whether the terminal has been closed, and whether a command has overlooked a signal (seconds).
 CHECK_TERMINAL_EVERY = 0.2
 
 
@@ -43,6 +44,7 @@ class Keyboard:
         self._can_interrupt_commands = can_interrupt_commands
         self._end_the_shell: Any = None
         self._dropped = ""
+        self._wake_main_thread: Callable[[], None] = lambda: None
 
     def begin_command(self) -> None:
         """Note that the user has entered a line."""
@@ -62,7 +64,8 @@ class Keyboard:
         if callable(self._end_the_shell) and threading.current_thread() is threading.main_thread():
             signal.signal(signal.SIGINT, self._handle_ctrl_c)
         try:
-            yield
+            with waking_main_thread() as self._wake_main_thread:
+                yield
         finally:
             if signal.getsignal(signal.SIGINT) == self._handle_ctrl_c:  # during the cleanup, it is ignored instead
                 signal.signal(signal.SIGINT, self._end_the_shell)
@@ -91,12 +94,14 @@ class Keyboard:
         return "" if typed == self._dropped and "libedit" in str(readline.__doc__) else typed
 
     def _watch(self, ended: threading.Event) -> None:
-        """Once the terminal is closed, make `input` return.
+        """Keep a command's wait from overlooking Ctrl-C. Once the terminal is closed, make `input` return.
 
-        With libedit, it would retry its read forever, in C, where Python runs no signal handler. So standard input
+        With libedit, `input` would retry its read forever, in C, where Python runs no signal handler. So standard input
         becomes a pipe that holds the end of a line.
         """
         while not ended.wait(CHECK_TERMINAL_EVERY):
+            if self.command_is_running and self._can_interrupt_commands:
+                self._wake_main_thread()
             if not os.isatty(0):
                 self.is_closed = True
                 reader, writer = os.pipe()

@@ -7,10 +7,11 @@ import threading
 from collections.abc import Iterator, Sequence
 from concurrent.futures import Future, wait
 from contextlib import contextmanager
+from functools import partial
 from types import FrameType
 from typing import Any, Callable, Optional, TypeVar
 
-from raft_threads.server.system.platforms import CHECK_SIGNALS_EVERY, LONGEST_WAIT
+from raft_threads.server.system.platforms import CHECK_SIGNALS_EVERY, LONGEST_WAIT, signal_thread
 
 Result = TypeVar("Result")
 
@@ -69,6 +70,25 @@ def in_another_thread(work: Callable[[], Result]) -> Result:
     while not wait([done], CHECK_SIGNALS_EVERY).done:
         pass
     return done.result()
+
+
+@contextmanager
+def waking_main_thread() -> Iterator[Callable[[], None]]:
+    """Yield a function that makes the main thread handle the signals that have arrived, and then continue its wait.
+
+    Python overlooks a signal that comes just as a wait begins, until a second one comes. So we send SIGURG, which is
+    ignored by default. The function does nothing on Windows, or if the program has its own use for that signal.
+    """
+    is_main = threading.current_thread() is threading.main_thread()
+    spare = signal.Signals.__members__.get("SIGURG")
+    if spare is None or not is_main or signal.getsignal(spare) != signal.SIG_DFL:
+        yield lambda: None
+        return
+    signal.signal(spare, lambda signum, frame: None)
+    try:
+        yield partial(signal_thread, threading.get_ident(), spare)
+    finally:
+        signal.signal(spare, signal.SIG_DFL)
 
 
 @contextmanager
