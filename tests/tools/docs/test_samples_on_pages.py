@@ -15,7 +15,8 @@ from types import FrameType
 
 import pytest
 from pages import PAGES, README, ROOT, Page
-from raw_sockets import free_addresses
+from processes import run_code
+from raw_sockets import PATIENCE, free_addresses
 from systems import IS_WINDOWS
 
 import raft_threads
@@ -141,24 +142,37 @@ def test_limits_on_the_pages_are_those_of_the_code(name: str, says: str, is_so: 
 
 # Programs
 
+LONG = 2 * PATIENCE
+
 
 @pytest.mark.parametrize("name", ["simulation.md", "your-own.md"])
 def test_the_program_prints_what_the_page_says(name: str, capsys: pytest.CaptureFixture[str]) -> None:
     program = page(name).answers()[0]  # a later one has a comment that has it refreshed
-    run_on_free_ports(program.code)
+    exec(for_a_busy_machine(program.code), {})
     assert capsys.readouterr().out == program.output
 
 
 def test_a_program_learns_that_its_server_leads_and_adds_another(capsys: pytest.CaptureFixture[str]) -> None:
-    counter, program = page("your-own.md").answers()
+    counter, _, program = page("your-own.md").answers()
     imports_and_class = counter.code.partition("cluster = ")[0]
-    run_on_free_ports(imports_and_class + program.code)
+    exec(for_a_busy_machine(imports_and_class + program.code), {})
     assert capsys.readouterr().out == program.output
 
 
-def run_on_free_ports(code: str) -> None:
+def test_a_program_logs_what_its_server_does_only_if_it_asks_for_that() -> None:
+    counter, program, _ = page("your-own.md").answers()
+    code = counter.code.partition("cluster = ")[0] + program.code
+    assert run_code(for_a_busy_machine(code), timeout=LONG).stderr == program.output
+    assert run_code(for_a_busy_machine(code.replace(", observers=[LogLines()]", "")), timeout=LONG).stderr == ""
+
+
+def for_a_busy_machine(code: str) -> str:
+    """Return a page's program with free ports, and with timeouts that a slow disk or core does not exceed."""
     ports = (str(address.port) for address in free_addresses("n1", "n2", "n3").values())
-    exec(re.sub(r"(?<=127\.0\.0\.1:)\d+", lambda _: next(ports), code), {})
+    code = re.sub(r"(?<=127\.0\.0\.1:)\d+", lambda _: next(ports), code)
+    code = code.replace("Client(cluster)", f"Client(cluster, timeout={LONG})")
+    code = code.replace(", Counter()", ", Counter(), timing=Timing(2, 4)")
+    return f"from raft_threads import Timing\n{code}"
 
 
 def test_a_program_of_your_own_needs_only_the_public_api() -> None:
