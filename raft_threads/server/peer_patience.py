@@ -46,6 +46,10 @@ class PeerPatience:
 
     The usual timeout returns as soon as the peer thread gets a reply within it. It is `Timing.rpc_timeout`: the
     shortest election timeout, but 0.5 s at most.
+
+    So the slowest round trip that still works depends on the shortest election timeout. Up to 1.5 s, there are no
+    copies, and the limit is the usual timeout. Above that, it lies between a third and all of the shortest election
+    timeout, depending on the round trips that were measured before.
     """
 
     def __init__(self, timing: Timing) -> None:
