@@ -3,12 +3,15 @@
 CPython then notes the signal, but wakes no thread. `interrupt_main` has the same effect, and needs no luck.
 """
 
+import signal
 import sys
 
 import pytest
 from processes import run_code
 from raw_sockets import free_addresses
 from terminals import Terminal
+
+from raft_threads.server.system import signals
 
 WITH_SUCH_A_SIGNAL = """
 import _thread, os, signal, sys, threading, traceback
@@ -103,3 +106,15 @@ sys.exit(main_of_demo(["shell"]))
         shell.read_until("raft> ")
         shell.type("quit")
         assert shell.end() == 0
+
+
+@pytest.mark.skipif(not hasattr(signal, "SIGURG"), reason="this system has no SIGURG")
+def test_waking_the_main_thread_leaves_a_programs_other_calls_and_its_own_handler_alone(monkeypatch):
+    sent = []
+    monkeypatch.setattr(signals, "signal_thread", lambda thread, number: sent.append(number))
+    with signals.waking_main_thread() as wake:
+        wake()
+        signal.signal(signal.SIGURG, print)
+        signals.in_another_thread(wake)
+    assert signal.signal(signal.SIGURG, signal.SIG_DFL) is print
+    assert sent == []

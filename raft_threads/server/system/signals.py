@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import signal
+import sys
 import threading
 from collections.abc import Iterator, Sequence
 from concurrent.futures import Future, wait
 from contextlib import contextmanager
-from functools import partial
 from types import FrameType
 from typing import Any, Callable, Optional, TypeVar
 
@@ -74,7 +74,7 @@ def in_another_thread(work: Callable[[], Result]) -> Result:
 
 @contextmanager
 def waking_main_thread() -> Iterator[Callable[[], None]]:
-    """Yield a function that makes the main thread handle the signals that have arrived, and then continue its wait.
+    """Yield a function that makes the main thread handle the signals that have arrived, if it waits on a condition.
 
     Python overlooks a signal that comes just as a wait begins, until a second one comes. So we send SIGURG, which is
     ignored by default. The function does nothing on Windows, or if the program has its own use for that signal.
@@ -84,11 +84,23 @@ def waking_main_thread() -> Iterator[Callable[[], None]]:
     if spare is None or not is_main or signal.getsignal(spare) != signal.SIG_DFL:
         yield lambda: None
         return
-    signal.signal(spare, lambda signum, frame: None)
+    main = threading.get_ident()
+
+    def do_nothing(signum: int, frame: Optional[FrameType]) -> None:
+        pass
+
+    def wake() -> None:
+        # A condition continues its wait after a signal. Other calls may not, such as a program's `signal.pause`.
+        waits = sys._current_frames()[main].f_code is threading.Condition.wait.__code__
+        if waits and signal.getsignal(spare) is do_nothing:
+            signal_thread(main, spare)
+
+    signal.signal(spare, do_nothing)
     try:
-        yield partial(signal_thread, threading.get_ident(), spare)
+        yield wake
     finally:
-        signal.signal(spare, signal.SIG_DFL)
+        if signal.getsignal(spare) is do_nothing:
+            signal.signal(spare, signal.SIG_DFL)
 
 
 @contextmanager
