@@ -20,8 +20,9 @@ from raft_threads.server.network.connection import ConnectionLost
 from raft_threads.server.system.runtime import Runtime
 
 MAJORITY = "a leader needs a majority of the whole cluster"
-NONE_LEADS = "we asked 3 servers, and all answered, but none of them leads; their logs show why"
-ONLY_ONE = "we asked 1 server, and it answered, but does not lead; its log shows why"
+UNLESS = "unless no election timeout has elapsed yet"
+NONE_LEADS = f"we asked 3 servers, and all answered, but none of them leads; their logs show why, {UNLESS}"
+ONLY_ONE = f"we asked 1 server, and it answered, but does not lead; its log shows why, {UNLESS}"
 # What n1, n2 and n3 do, how many of them the client knows, the host that it has for them, and the hint.
 # A server is down, waits for an election, leads but is too slow, or names another server as the leader.
 CASES = {
@@ -82,6 +83,21 @@ def test_a_server_that_rejects_the_client_is_not_called_silent():
     with Listening() as n1:
         client = Client({"n1": n1.address}, cluster_name="other", timeout=PATIENCE, runtime=Runtime(time=HastyClock()))
         with client, pytest.raises(NotExecuted, match=r"not 'other'\)$"):
+            client.get("x")
+
+
+@pytest.mark.usefixtures("patient_clients")
+def test_a_server_that_stops_during_the_call_counts_as_silent():
+    class StopsItInTheFirstPause(HastyClock):
+        def sleep(self, seconds):
+            running.close()
+            super().sleep(seconds)
+
+    addresses = free_addresses("n1")
+    client = Client(addresses, timeout=PATIENCE, runtime=Runtime(time=StopsItInTheFirstPause()))
+    with client, ExitStack() as running:
+        running.enter_context(server_that("waits", "n1", addresses))
+        with pytest.raises(NotExecuted, match="we asked 1 server, and 0 answered"):
             client.get("x")
 
 

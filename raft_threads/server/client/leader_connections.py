@@ -56,7 +56,9 @@ class LeaderConnections:
             return address, kept
         try:
             connection = self._connect(address, timeout)
-        except CannotConnect:
+        except CannotConnect as error:
+            if asked is not None and isinstance(error.__cause__, ConnectionRefusedError):
+                asked[address] = False  # it is down now, even if it has answered before
             self.did_not_lead(address, None)
             raise
         return address, connection

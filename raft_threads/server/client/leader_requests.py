@@ -281,9 +281,10 @@ def how_many_answered(answered: int, asked: int) -> str:
     servers = "1 server" if asked == 1 else f"{asked} servers"
     if answered < asked:
         return f"we asked {servers}, and {answered} answered; a leader needs a majority of the whole cluster"
+    unless = "unless no election timeout has elapsed yet"
     if asked == 1:
-        return "we asked 1 server, and it answered, but does not lead; its log shows why"
-    return f"we asked {servers}, and all answered, but none of them leads; their logs show why"
+        return f"we asked 1 server, and it answered, but does not lead; its log shows why, {unless}"
+    return f"we asked {servers}, and all answered, but none of them leads; their logs show why, {unless}"
 
 
 def no_result(text: str, doubt: Optional[str]) -> NoResult:
