@@ -248,7 +248,7 @@ def _term_and_command(value: Any, place: Place) -> tuple[int, Optional[str]]:
         if terms and type(term := unquoted(value[terms[0]])) is int:
             rest = [each for name, each in value.items() if name.lower() not in ("term", "index")]
             return term, command_text(rest)
-    if isinstance(value, (float, str)) and str(value).replace(".0", "").isdigit():
+    if isinstance(value, float) and str(value).replace(".0", "").isdigit():
         return int(float(value)), None
     advice = "print its term, or [term, command]"
     if isinstance(value, dict):
