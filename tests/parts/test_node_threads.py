@@ -121,7 +121,7 @@ def test_a_server_waits_between_two_messages(answer: Callable[[str, Request], Re
         waits, count = Waits(bench.node.monitor.peers[peer].wake), 1
         bench.node.expire_election_timer()
         # If a coarse clock has not ticked, (now + 500) - now may be a rounding error more than 500.
-        while not 400 < round(waits.wait_for(count) or 0) <= UNHURRIED.heartbeat_interval:
+        while not 400 < round(waits.wait_for(count) or 0, 6) <= UNHURRIED.heartbeat_interval:
             count += 1
 
 
