@@ -17,6 +17,7 @@ from raft_threads.server.network.client_messages import (
     StatusRequest,
 )
 from raft_threads.server.network.connection import ConnectionLost
+from raft_threads.server.process.raft_server import KeyValueServer
 from raft_threads.server.system.runtime import Runtime
 
 MAJORITY = "a leader needs a majority of the whole cluster"
@@ -106,3 +107,16 @@ def test_a_client_says_how_many_servers_have_answered(cluster):
     cluster.crash("n3")
     with pytest.raises(NotExecuted, match=f"no leader answered .* we asked 3 servers, and 1 answered; {MAJORITY}"):
         cluster.client().put("x", "1")
+
+
+@pytest.mark.parametrize(
+    "known, hint",
+    [("n1 n2 n3", f"we asked 3 servers, and 1 answered; {MAJORITY}"), ("n1", ONLY_ONE)],
+    ids=["all", "one"],
+)
+def test_status_says_so_too_and_counts_only_the_servers_that_it_knows(tmp_path, say, known, hint):
+    addresses = free_addresses("n1", "n2", "n3")
+    listed = ",".join(f"{name}={addresses[name]}" for name in known.split())
+    with KeyValueServer("n1", addresses, tmp_path):
+        status = say("status", "--cluster", listed, "--timeout", "60")
+    assert (status.code, status.err) == (0, f"{hint}\n")
