@@ -237,7 +237,7 @@ def test_a_green_file_is_told_in_one_line_what_it_leaves_out(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, ours: str, theirs: str, missing: Optional[str]
 ) -> None:
     """Other tests play the runs."""
-    monkeypatch.setattr(check_stages, "first_trouble", lambda at_random: None)
+    monkeypatch.setattr(check_stages, "_first_mistake", lambda *_, at_random: None)
     lines = re.findall(
         "^Optional, and missing from yours: (.*)\\.$", said_of(SOLVED.replace(ours, theirs, 1), tmp_path), re.MULTILINE
     )

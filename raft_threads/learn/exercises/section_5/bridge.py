@@ -69,7 +69,7 @@ class Bridge:
 
     def __init__(self, functions: Functions, repeats: bool = False) -> None:
         self.functions = functions
-        self._repeats = repeats
+        self.repeats = repeats
         # The request that this thread answers, and the server: restarts_election_timer is not told.
         self._now = threading.local()
 
@@ -135,7 +135,7 @@ class Bridge:
 
     def handle_request_vote_reply(self, state: State, peer: str, request: RequestVote, reply: RequestVoteReply) -> None:
         self.call("see_term", state, reply.term)
-        for _ in range(2 if self._repeats else 1):
+        for _ in range(2 if self.repeats else 1):
             self.call("request_vote_reply", state, peer, request, reply)
         if election.answers_our_candidacy(state, request, reply):
             state.votes.setdefault(peer, reply.vote_granted)  # so that we don't ask again
@@ -181,7 +181,7 @@ class Bridge:
         self.call("see_term", state, reply.term)
         self._learn(state, peer, request, reply, "")
         answered = vars(state).get("answered", {})
-        if self._repeats and state.role is Role.LEADER:
+        if self.repeats and state.role is Role.LEADER:
             self._learn(state, peer, request, reply, f", when a reply of {peer} arrives twice")
             if peer in answered:
                 earlier_request, earlier_reply = answered[peer]

@@ -1,4 +1,4 @@
-"""`exercise check DIR`, if DIR has a raft.py: plays runs, stage by stage, and tells of the first that goes wrong."""
+"""`exercise check DIR`, if DIR has a raft.py: plays runs, tries small cases, and tells of the first mistake."""
 
 from __future__ import annotations
 
@@ -25,7 +25,9 @@ from raft_threads.learn.exercises.section_5.bridge import Bridge
 from raft_threads.learn.exercises.section_5.checked_calls import Functions
 from raft_threads.learn.exercises.section_5.optional_parts import parts_missing_in
 from raft_threads.learn.exercises.section_5.raft_file import RaftFile, Stage, stages
+from raft_threads.learn.exercises.section_5.schedules import QUIET
 from raft_threads.learn.exercises.section_5.search import Attempt, Trouble, first_trouble, function_to_blame
+from raft_threads.learn.exercises.section_5.try_cases import WrongCase, first_wrong_case
 from raft_threads.learn.rules.optional_parts import leaves_out
 from raft_threads.server.events.deliveries import Delivery
 from raft_threads.server.events.events import PeerLostEntries, Stopped
@@ -51,7 +53,7 @@ def typed(*arguments: str) -> str:
 
 
 def check(directory: Path, out: TextIO) -> bool:
-    """Check the stages in their order; return whether all functions are written, and no run goes wrong.
+    """Check the stages in their order; return whether all functions are written, and nothing goes wrong.
 
     Raises ExerciseError if the file can't be used.
     """
@@ -61,10 +63,10 @@ def check(directory: Path, out: TextIO) -> bool:
     whole = next((count for count, stage in enumerate(stages()) if len(new[count]) < len(stage.functions)), len(new))
     names = up_to(whole, new)
     is_at_end_of_stage = whole == len(new) or not new[whole]
-    with functions.watchdog.on_duty(), Bridge(functions, repeats=True).in_place():
+    bridge = Bridge(functions, repeats=True)
+    with functions.watchdog.on_duty(), bridge.in_place():
         functions.use(names)
-        # Random faults take longest.
-        found = first_trouble(at_random=is_at_end_of_stage) if names else None
+        found = _first_mistake(bridge, names, at_random=is_at_end_of_stage) if names else None
         wrong = whole if found is None else stage_of(found, functions, new)
         out.writelines(f"{stage.title}: green\n" for stage in stages()[:wrong])
         if found is not None:
@@ -82,6 +84,18 @@ def check(directory: Path, out: TextIO) -> bool:
         count = f"{len(new[whole])} of {len(needed)} written" + (", and no mistake found" if new[whole] else "")
         out.write(f"{title}: {count}. Next:\n   {following}, {functions.file.line_of(following)}\n")
     return whole == len(new)
+
+
+def _first_mistake(bridge: Bridge, names: list[str], at_random: bool) -> Optional[tuple[Attempt, Trouble]]:
+    """Return a run that goes wrong, or else a single call. Random faults take longest, so they are optional.
+
+    Leave `bridge` as it was in that run, so that the run can be played again.
+    """
+    found = first_trouble(at_random)
+    if found is not None:
+        return found
+    bridge.repeats = False
+    return first_trouble(at_random=False, schedules=QUIET) or first_wrong_case(bridge.functions, names)
 
 
 def up_to(stage: int, names: Sequence[Sequence[str]]) -> list[str]:
@@ -114,6 +128,8 @@ def report_trouble(
 
 def told(attempt: Attempt, trouble: Trouble, directory: Path) -> list[str]:
     """Return the story of a run that went wrong, and its end as a picture. Draw all of it in run.svg."""
+    if isinstance(trouble, WrongCase):
+        return [attempt.story, "", trouble.detail]
     lost = f"{trouble.lost} is violated: " if trouble.lost in PROPERTIES else ""
     lines = [
         *textwrap.wrap(attempt.story, WIDTH),

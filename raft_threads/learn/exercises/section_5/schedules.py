@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Optional
 
 from raft_threads.learn.checks.properties import (
@@ -241,12 +242,36 @@ def a_leader_crashes_while_its_disk_writes(cluster: DirectedCluster) -> str:
     return "n3 was elected. Entry 2 is not lost, as it was not committed."
 
 
-# Those of Fig. 2's rules, and the above: each once, the shortest stories first.
+def _one_command(cluster: DirectedCluster, majority: Sequence[str]) -> str:
+    cluster.connect_only(*majority)
+    cluster.start_election("n1")
+    cluster.run_until(lambda: cluster.leads("n1"), "n1, which has the votes of a majority, becomes leader", 0.01)
+    cluster.propose(b"x", via="n1")
+    cluster.run_until(lambda: all(cluster.state(each).last_applied == 2 for each in majority), "all apply the command")
+    return "All of them applied it."
+
+
+@schedule(LIVENESS)
+def two_of_three_are_enough(cluster: DirectedCluster) -> str:
+    """n3 is partitioned off, and each message arrives once. n1 asks n2 for its vote, and then gets a single command."""
+    return _one_command(cluster, FIVE[:2])
+
+
+@schedule(LIVENESS, servers=FIVE)
+def three_of_five_are_enough(cluster: DirectedCluster) -> str:
+    """n4 and n5 are partitioned off, and each message arrives once. n1 asks n2 and n3 for their votes, and then gets a
+    single command."""
+    return _one_command(cluster, FIVE[:3])
+
+
+# In the other schedules, a repeated reply or a spare server can make up for a mistake.
+QUIET = [two_of_three_are_enough, three_of_five_are_enough]
+# Those of Fig. 2's rules, and the others above: each once, the shortest stories first.
 SCHEDULES = sorted(
     {
         id(each): each
         for each in [*(rule.schedule for rule in RULES.values() if rule.id.startswith("F2.")), *globals().values()]
-        if isinstance(each, Schedule)
+        if isinstance(each, Schedule) and each not in QUIET
     }.values(),
     key=lambda each: len(each.story),
 )

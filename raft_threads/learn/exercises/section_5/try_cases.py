@@ -1,0 +1,138 @@
+"""Calls each written function on its small cases, and shows the smallest one in which it doesn't meet a demand."""
+
+from __future__ import annotations
+
+import textwrap
+from collections.abc import Collection, Iterator, Mapping, Set
+from functools import partial
+from typing import Any, Callable, Optional
+
+from raft_threads.learn.exercises.section_5 import demands, small_cases
+from raft_threads.learn.exercises.section_5.bridge import Bridge
+from raft_threads.learn.exercises.section_5.checked_calls import Functions, Mistake, me_of
+from raft_threads.learn.exercises.section_5.learner_api import OF_LEADERS
+from raft_threads.learn.exercises.section_5.search import Attempt, Trouble
+from raft_threads.learn.exercises.section_5.small_cases import Box, Case, entries_of
+from raft_threads.log import Log, LogEntry
+from raft_threads.server.events.trace import Header, Trace
+from raft_threads.state import Role, State
+
+WIDTH = 100
+CASES: dict[str, Callable[[], Iterator[Case]]] = {
+    "see_term": small_cases.terms,
+    "start_election": small_cases.no_leaders,
+    "request_vote": small_cases.vote_requests,
+    "request_vote_reply": small_cases.vote_replies,
+    "hear_leader": small_cases.no_leaders,
+    "restarts_timer": small_cases.answered_requests,
+    "become_leader": small_cases.winners,
+    "append_entries_for": small_cases.peers_to_send_to,
+    "append_entries": small_cases.append_requests,
+    "append_entries_reply": small_cases.append_replies,
+    "is_up_to_date": small_cases.logs_to_compare,
+    "advance_commit_index": small_cases.replicated_logs,
+    "follow_commit_index": small_cases.accepted_requests,
+    "apply": small_cases.entries_to_apply,
+    "to_save": small_cases.disks,  # and `restart`, which reads what it returns
+}
+
+
+class WrongCase(Trouble):
+    """A single call that doesn't meet a demand. Its `detail` is ready to print, and its trace is empty."""
+
+
+def first_wrong_case(functions: Functions, names: Collection[str]) -> Optional[tuple[Attempt, Trouble]]:
+    """Return the smallest wrong case of the first of these functions that has one; None if none has."""
+    for name in (name for name in CASES if name in names):
+        for me, arguments in sorted(CASES[name](), key=_size_of):
+            play = partial(_try_case, functions, name, me, arguments)
+            trouble = play()
+            if trouble is not None:
+                story = f"No run went wrong. But a correct cluster can also make this call of {name}:"
+                return Attempt(story, play), trouble
+    return None
+
+
+def _size_of(case: Case) -> tuple[int, int, int]:
+    me, arguments = case
+    entries = getattr(arguments.get("request"), "entries", ())
+    return len(me.servers), len(me.log) + len(entries), me.current_term
+
+
+def _try_case(functions: Functions, name: str, me: Box, arguments: Mapping[str, Any]) -> Optional[Trouble]:
+    """Return the case and the first demand that it doesn't meet; None if it meets all."""
+    try:
+        result, state = _call(functions, name, _state_of(me), *arguments.values())
+    except Mistake as mistake:
+        return _trouble(me, arguments, {}, str(mistake))
+    now = _box_of(state)
+    unmet = next(getattr(demands, name)(me, now, result, **arguments), None)
+    if unmet is None:
+        return None
+    changes = {field: value for field, value in now._asdict().items() if value != getattr(me, field)}
+    returns = {} if result is None else {"applies" if name == "apply" else "returns": result}
+    return _trouble(me, arguments, {**returns, "changes": _fields(changes) or "nothing"}, unmet)
+
+
+def _call(functions: Functions, name: str, state: State, *arguments: Any) -> tuple[Any, State]:
+    """Call a function as a server does. Return its result, and the server's state afterwards."""
+    bridge = Bridge(functions)
+    if name == "to_save":
+        on_disk = {field: getattr(state, field) for field in ("id", "current_term", "voted_for", "log")}
+        return None, bridge.State(**on_disk)
+    if name == "apply":
+        return bridge.entries_to_apply(state, max_entries=1000), state
+    if name == "append_entries_for":
+        return bridge.append_entries_request(state, arguments[0], max_entries=1000, max_bytes=1_000_000), state
+    if name in ("request_vote", "restarts_timer", "append_entries"):
+        return bridge.decide(name, state, *arguments), state
+    if name == "follow_commit_index":
+        functions.call("append_entries", state, *arguments)  # it may do a part of the work
+    result = functions.call(name, state, *arguments)
+    return result if name == "is_up_to_date" else None, state
+
+
+def _state_of(me: Box) -> State:
+    log = Log(entries_of(me.log))
+    state = State("n1", me.servers, me.current_term, me.voted_for, log, me.commit_index, me.last_applied, role=me.role)
+    state.next_index, state.match_index = dict(me.next_index), dict(me.match_index)
+    me_of(state).votes = set(me.votes)
+    return state
+
+
+def _box_of(state: State) -> Box:
+    me = me_of(state)
+    log = tuple(entry.term for entry in me.log)
+    volatile = me.commit_index, me.last_applied, me.servers, me.votes, state.next_index or {}, state.match_index or {}
+    return Box(me.role, me.current_term, me.voted_for, log, *volatile)
+
+
+def _trouble(me: Box, arguments: Mapping[str, Any], outcome: Mapping[str, Any], why: str) -> Trouble:
+    """Return a case as a table: the server before the call, the arguments, the outcome. Below it is `why`."""
+    fields = {field: value for field, value in me._asdict().items() if value or field not in ("votes", *OF_LEADERS)}
+    rows = {"n1": _fields(fields), **arguments, **outcome}
+    table = [
+        textwrap.fill(_text_of(value), WIDTH, initial_indent=f"   {title:9}", subsequent_indent=" " * 12)
+        for title, value in rows.items()
+    ]
+    lines = [*table, "   3/1: entry 3, of term 1", "", textwrap.fill(why, WIDTH, break_on_hyphens=False)]
+    return WrongCase("", "\n".join(lines), Trace(Header(me.servers), []))
+
+
+def _fields(values: Mapping[str, Any]) -> str:
+    """Return `name=value` for each field. A log is shown by its entries."""
+    shown = {name: entries_of(value) if name == "log" else value for name, value in values.items()}
+    return ", ".join(f"{name}={_text_of(value)}" for name, value in shown.items())
+
+
+def _text_of(value: Any) -> str:
+    if isinstance(value, LogEntry):
+        return f"{value.index}/{value.term}"
+    if hasattr(value, "_fields"):  # a message; the fields with defaults are not in Fig. 2
+        fields = {name: each for name, each in value._asdict().items() if name not in value._field_defaults}
+        return f"{type(value).__name__}({_fields(fields)})"
+    if isinstance(value, Mapping):
+        return "{" + " ".join(f"{key}:{each}" for key, each in value.items()) + "}"
+    if isinstance(value, (Set, tuple, list)):
+        return "[" + " ".join(sorted(map(_text_of, value))) + "]"
+    return value.name if isinstance(value, Role) else str(value)

@@ -1,0 +1,83 @@
+"""`exercise raft` calls each function on all small cases. That finds what no run meets, and accuses no sound answer.
+
+A model wrote the files in `sound_answers` from the paper and the docstrings, without a look at our solution.
+"""
+
+from pathlib import Path
+
+import pytest
+from raft_mistakes import MISTAKES, RIGHT, file_with
+
+from raft_threads.learn.exercises.section_5 import check_stages
+from raft_threads.learn.exercises.section_5.checked_calls import Functions
+from raft_threads.learn.exercises.section_5.raft_file import SOLUTION, RaftFile
+from raft_threads.learn.exercises.section_5.search import first_trouble
+from raft_threads.learn.exercises.section_5.try_cases import first_wrong_case
+
+SOUND = [SOLUTION, *sorted(Path(__file__).with_name("sound_answers").glob("*.py"))]
+
+
+def wrong_case_in(text, directory, *names):
+    """Return the first wrong case of the functions `names`, or of all; or nothing."""
+    (directory / "raft.py").write_text(text, encoding="utf-8")
+    functions = Functions(RaftFile(directory))
+    functions.use(functions.file.written)
+    found = first_wrong_case(functions, names or functions.file.written)
+    return "" if found is None else found[1].detail
+
+
+@pytest.fixture
+def check_with(say, monkeypatch):
+    """Call it to check a mistake, without the runs with faults. The long tests make the whole check of each."""
+    monkeypatch.setattr(check_stages, "first_trouble", lambda at_random, schedules=(): first_trouble(False, schedules))
+
+    def check(mistake):
+        Path("raft.py").write_text(file_with(mistake), encoding="utf-8")
+        code, out, _ = say("run_demo.py exercise check .")
+        assert code == 1 and f"With our {MISTAKES[mistake][0]} in place of yours" in out
+        return " ".join(out.split())
+
+    return check
+
+
+@pytest.mark.parametrize(
+    "mistake, log", [("conflicts with the request's term", "[1/1 2/1]"), ("conflicts with its last term", "[1/1 2/2]")]
+)
+def test_a_late_request_that_deletes_an_entry_is_shown_with_state_message_result_and_rule(check_with, mistake, log):
+    said = check_with(mistake)
+    assert f"role=FOLLOWER, current_term=2, voted_for=None, log={log}" in said
+    assert "AppendEntries(term=2, leader_id=n2, prev_log_index=0, prev_log_term=0, entries=[1/1]" in said
+    assert "returns True changes log=[1/1] " in said
+    assert "F2.AppendEntries.3: no entry conflicts" in said
+
+
+def test_a_candidate_must_win_if_each_vote_of_a_bare_majority_arrives_once(check_with):
+    said = check_with("looks for a majority before it adds the vote")
+    assert "each message arrives once" in said and "n1, which has the votes of a majority, becomes leader" in said
+    assert "No run went wrong" not in said, "the story of a run comes first"
+
+
+@pytest.mark.parametrize("mistake", [each for each in MISTAKES if each != "endless loop"])
+def test_the_cases_alone_find_each_typical_mistake(tmp_path, mistake):
+    function = MISTAKES[mistake][0]
+    assert wrong_case_in(file_with(mistake), tmp_path, "to_save" if function == "restart" else function)
+
+
+@pytest.mark.parametrize("choice", RIGHT)
+def test_no_case_accuses_another_choice(tmp_path, choice):
+    assert not wrong_case_in(file_with(choice), tmp_path, RIGHT[choice][0])
+
+
+@pytest.mark.parametrize("answer", SOUND, ids=lambda path: path.stem)
+def test_no_case_accuses_a_sound_answer(tmp_path, answer):
+    """The assertions in defensive.py also fail on a case that a correct cluster can't reach."""
+    assert not wrong_case_in(answer.read_text(encoding="utf-8"), tmp_path)
+
+
+@pytest.mark.soak
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("answer", SOUND, ids=lambda path: path.stem)
+def test_a_sound_answer_passes_the_whole_check(say, answer):
+    Path("raft.py").write_bytes(answer.read_bytes())
+    code, out, _ = say("run_demo.py exercise check .")
+    assert code == 0 and "This is Raft." in out
