@@ -7,7 +7,7 @@ import subprocess
 import sys
 
 import pytest
-from one_file_servers import IDLES
+from one_file_servers import IDLES, PUT_WAITS
 
 from raft_threads.learn.clusters.free_ports import free_ports
 from raft_threads.learn.exercises.threads import command, optional_parts
@@ -48,6 +48,22 @@ def test_a_mistake_is_shown_with_its_rule(server, say):
     solve(server, say, "while self.state.commit_index", "if self.state.commit_index")
     code, out, _ = say("run_demo.py", "exercise", "check", server.parent)
     assert code == 1 and "T5, wait in a loop" in out and "simulate --server" in out
+
+
+@pytest.mark.parametrize(
+    ("gives_up", "seen"),
+    [
+        ("", "`self.state.commit_index <= entry.index and self.state.current_term == entry.term` stays true"),
+        ("                if time.monotonic() > deadline: return False\n", "`put` returns False"),
+    ],
+    ids=["forever", "for a second"],
+)
+def test_a_put_that_waits_for_the_next_command_is_not_green(server, say, gives_up, seen):
+    waits = f"deadline = time.monotonic() + 1\n            {PUT_WAITS.replace('<', '<=')}{gives_up}"
+    solve(server, say, PUT_WAITS, waits)
+    code, out, _ = say("run_demo.py", "exercise", "check", server.parent)
+    said = " ".join(out.split())
+    assert code == 1 and "even if no other one follows" in said and seen in said
 
 
 RESTARTS = "if election.restarts_election_timer(reply, request_term=fields[0]):"
@@ -130,10 +146,9 @@ def test_a_file_with_other_names_stays_green_and_is_told_what_was_not_checked(se
     assert code == 0 and "The election timer and the optional parts were not checked." in out
 
 
-@pytest.mark.soak
-@pytest.mark.timeout(600)
-def test_an_election_timer_that_every_notification_ends_is_blamed_for_its_elections(server, say):
-    solve(server, say, "wait_for(lambda: self.timer_restarted, timeout)", "wait(timeout)")
+@pytest.mark.parametrize("waits", ["pass", "self.changed.wait(timeout)"], ids=["not at all", "until a notification"])
+def test_an_election_timer_that_does_not_wait_for_its_timeout_is_blamed_for_its_elections(server, say, waits):
+    solve(server, say, "self.changed.wait_for(lambda: self.timer_restarted, timeout)", waits)
     code, out, _ = say("run_demo.py", "exercise", "check", server.parent)
     assert code == 1 and "starts an election every" in " ".join(out.split()), out
     assert "begin_election(" in out and "T6" not in out

@@ -50,6 +50,7 @@ class Cluster(World):
         self.disks: dict[str, Disk] = {}
         self.commands, self.acknowledged = 0, 0
         self.puts: list[ServerThread] = []
+        self.successful_puts: set[ServerThread] = set()
         self.starting: list[ServerThread] = []
         # The longest election timeout in seconds, as far as we can tell.
         self.timeout = 0.3
@@ -118,6 +119,7 @@ class Cluster(World):
             if process.server.put(command):
                 self.end_step()
                 self.acknowledged += 1
+                self.successful_puts.add(thread)
                 if not self.states.is_committed(command) and (mistake := explain.not_committed(command, process)):
                     self.note(kind.DONE, "put returns True")
                     self.blame(mistake, thread.began)

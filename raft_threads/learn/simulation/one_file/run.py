@@ -9,7 +9,7 @@ from tempfile import TemporaryDirectory
 from typing import Optional
 
 from raft_threads.learn.simulation.debuggers import known_at_every_prompt
-from raft_threads.learn.simulation.one_file import explain, late_timeouts, stalls
+from raft_threads.learn.simulation.one_file import explain, late_timeouts, quiet, stalls
 from raft_threads.learn.simulation.one_file.cluster import Cluster
 from raft_threads.learn.simulation.one_file.explain import Mistake
 from raft_threads.learn.simulation.one_file.outside import keep_servers_inside
@@ -62,6 +62,8 @@ class Run(Cluster):
         if self.seed % 4 == 2:
             late_timeouts.provoke(self)
         self.end()
+        if self.seed % 4 == 0:
+            quiet.commit_one_command(self)
 
     def name_the_servers(self) -> None:
         """Execute the file once without making a server, to read its PORTS."""

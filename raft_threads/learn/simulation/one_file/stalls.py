@@ -24,6 +24,8 @@ from raft_threads.state import Role
 
 # The most threads in a picture.
 MOST_LANES = 6
+# So many elections in a row are no accident. A vote takes a connection, a request, an fsync and a reply.
+MANY_ELECTIONS, FASTEST_VOTE_MS = 100, 5
 
 
 class Recent(NamedTuple):
@@ -206,10 +208,8 @@ def elections_follow_each_other_too_fast(stall: Stall) -> Optional[Mistake]:
     """Does a candidate start its next election before any vote can arrive?"""
     for process in stall.connected:
         times = stall.recent_elections(process)
-        if len(times) > 10 and (pause_ms := (times[-1] - times[0]) // len(times) // MILLISECOND) < 20:
-            why = f"{process.name} starts an election every {pause_ms} ms, so the votes always come too late."
-            advice = "Does its timer wait for the whole timeout? A plain `wait(timeout)` ends at any notification."
-            return Mistake(f"{why} {advice}", last_election(process), ["F2.Candidates.1.3"])
+        if len(times) > 10 and (mistake := _elections_faster_than(20, process, times)):
+            return mistake
     return None
 
 
@@ -302,9 +302,13 @@ def _only_answers(thread: ServerThread) -> bool:
 # A put that does not end
 
 
-def endless_put(put: ServerThread, recent: Recent, sources: Mapping[str, Sequence[str]]) -> Mistake:
+def endless_put(
+    put: ServerThread,
+    recent: Recent,
+    sources: Mapping[str, Sequence[str]],
+    what: str = "never returns, although the cluster moved on long ago",
+) -> Mistake:
     """Return why `put` does not return: no thread wakes it, or it finds its condition false."""
-    what = "never returns, although the cluster moved on long ago"
     wakes_up = put.task.parked_since_ns > recent.since_ns
     if put.waits_on and not (wakes_up or put.waits_for or put.task.wakes_by_itself):
         return lost_wake_up(put, what)
@@ -371,6 +375,21 @@ def stale_timeout(delay: Step, heard: Step) -> Mistake:
     sentence = f"{process.name} starts an election for a timeout that elapsed before it last heard from its leader."
     advice = "By then it is too late to cancel or clear it, so check under the lock that the timeout still counts."
     return Mistake(f"{sentence} {advice}", [delay, heard, *last_election(process)], ["T2"])
+
+
+def endless_elections(process: Process) -> Optional[Mistake]:
+    """Return a mistake if a server's last elections followed each other faster than any vote can arrive."""
+    times = [when_ns for when_ns, _ in process.elections[-MANY_ELECTIONS:]]
+    return _elections_faster_than(FASTEST_VOTE_MS, process, times) if len(times) == MANY_ELECTIONS else None
+
+
+def _elections_faster_than(limit_ms: int, process: Process, times: Sequence[int]) -> Optional[Mistake]:
+    pause_ms = (times[-1] - times[0]) // (len(times) - 1) // MILLISECOND
+    if pause_ms >= limit_ms:
+        return None
+    why = f"{process.name} starts an election every {pause_ms} ms, so the votes always come too late."
+    advice = "Does its timer wait for the whole timeout? A plain `wait(timeout)` ends at any notification."
+    return Mistake(f"{why} {advice}", last_election(process), ["F2.Candidates.1.3"])
 
 
 def last_election(process: Process) -> list[Step]:

@@ -14,7 +14,7 @@ from typing import Any, Callable, ClassVar, NoReturn, Optional, TextIO
 
 from raft_threads.learn.checks.facts import Finding
 from raft_threads.learn.simulation.debuggers import a_debugger_is_evaluating
-from raft_threads.learn.simulation.one_file import explain
+from raft_threads.learn.simulation.one_file import explain, stalls
 from raft_threads.learn.simulation.one_file import records as kind
 from raft_threads.learn.simulation.one_file.checks import States
 from raft_threads.learn.simulation.one_file.explain import Mistake
@@ -293,6 +293,8 @@ class World:
         process.last_move = self.scheduler.now_ns, len(process.steps) - 1
         if after is Role.CANDIDATE:
             process.elections.append(process.last_move)
+            if mistake := stalls.endless_elections(process):  # at once: its thread may never release the lock
+                self.fail(mistake)
         if (before, after) in _NO_ARROWS:
             self.fail(explain.wrong_change_of_role(self.me, before.value, after.value))
         if after is Role.CANDIDATE and process.passed_ns == self.scheduler.now_ns and not self.timeout_places:
