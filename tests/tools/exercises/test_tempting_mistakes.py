@@ -21,6 +21,18 @@ MISTAKES = {
         "state.log.delete_from(request.prev_log_index + 1)",
         "must not delete entries that n2 has acknowledged",
     ),
+    "the longer log wins": (
+        "F2.RequestVote.2.2",
+        "(last_log_term, last_log_index) >= (log.last_term, log.last_index)",
+        "last_log_index >= log.last_index",
+        "f follower, term 8    (2) (2) (2) (3) (3) (3) (3) (3)",
+    ),
+    "believe leader_commit": (
+        "F2.AppendEntries.5",
+        "min(leader_commit, last_new)",
+        "leader_commit",
+        "AppendEntries(term=3, leader_id=n1, prev_log_index=1, prev_log_term=1, entries=(),",
+    ),
     "commit an entry of any term": (
         "F2.Leaders.4",
         " and state.log.term_at(n) == state.current_term",

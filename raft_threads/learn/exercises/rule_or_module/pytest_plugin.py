@@ -22,6 +22,7 @@ from typing import Any, Callable
 
 from raft_threads import membership
 from raft_threads.learn.exercises.exercise import Exercise, functions_in, missing_in, read_source
+from raft_threads.learn.exercises.rule_or_module.failed_case import case_of
 from raft_threads.learn.exercises.rule_or_module.scratch_copy import exercise_in
 from raft_threads.learn.exercises.section_5.checked_calls import place_of
 from raft_threads.learn.exercises.section_5.watchdog import PATIENCE
@@ -90,6 +91,7 @@ class Results:
         self._failed_lines = failed_lines
         self._test = self._called = self._breakpoint_in = ""
         self._passed = 0
+        self._report: Any = None
         self._failures: dict[str, str] = {}
 
     def pytest_runtest_logstart(self, nodeid: str) -> None:
@@ -100,18 +102,25 @@ class Results:
 
     def pytest_runtest_logreport(self, report: Any) -> None:
         """Count a test only if its function was really called: the learner's file may have changed pytest."""
+        self._report = report
         if report.when == "call" and report.passed and self._called == report.nodeid:
             self._passed += 1
 
     def pytest_exception_interact(self, node: Any, call: Any) -> None:
-        """Note the line of the test that has failed, the learner's line if the error comes from there, and why."""
+        """Note the line of the test that has failed, the learner's line if the error comes from there, and why.
+
+        For the first failure, an empty line and its case follow.
+        """
         frames = traceback.extract_tb(call.excinfo.tb)
         in_test = [str(each.line) for each in frames if each.name.startswith("test_")]
         in_rule = [f"your line {each.lineno}: {each.line}" for each in frames if each.filename == self._learners_file]
         reason = call.excinfo.exconly(tryshort=True).partition("\n")[0]
         if isinstance(call.excinfo.value, DoesNotReturn):
             reason = "your function does not return"
-        self._failures[node.nodeid] = "\n".join([*in_test[:1], *in_rule[-1:], reason, *self._failed_lines])
+        lines = [*in_test[:1], *in_rule[-1:], reason, *self._failed_lines]
+        if not self._failures and self._called == node.nodeid:
+            lines += ["", *case_of(node.function, call.excinfo.tb, self._report)]
+        self._failures[node.nodeid] = "\n".join(lines)
 
     def pytest_enter_pdb(self) -> None:
         self._breakpoint_in = self._breakpoint_in or self._test

@@ -89,8 +89,12 @@ def print_failures(failures: dict[str, str], out: TextIO) -> None:
     """Print each test that has failed, and why."""
     for test, reason in failures.items():
         out.write(f"      {test.rpartition('::')[2]}\n")
-        for text in reason.splitlines():
+        why, _, case = reason.partition("\n\n")
+        for text in why.splitlines():
             out.write(f"         {textwrap.shorten(text, LONGEST_LINE, placeholder=' ...')}\n")
+        if case:
+            out.write(textwrap.indent(f"\n{case}\n", " " * 9))
+            out.write("\n" if len(failures) > 1 else "")
     if any(TO_BE_WRITTEN in reason for reason in failures.values()):
         out.write("Your function still reaches its `raise NotImplementedError`. Delete that line.\n")
 
@@ -178,5 +182,7 @@ def run(python: str, directory: Path, tests: Sequence[str]) -> Outcome:
     if breakpoint_in:
         return Outcome(False, _AT_A_BREAKPOINT, {breakpoint_in: ""})
     summary = f"{len(failures)} failed, {passed} passed" if failures else f"only {passed} of {collected} passed"
-    once_each = {test.partition("[")[0]: reason for test, reason in failures.items()}
+    once_each: dict[str, str] = {}
+    for test, reason in failures.items():
+        once_each.setdefault(test.partition("[")[0], reason)
     return Outcome(False, summary, once_each)
