@@ -19,7 +19,7 @@ from processes import ROOT, wait_until
 
 from raft_threads.learn.checks.figure_3 import FigureThree
 from raft_threads.learn.figures import FIGURES
-from raft_threads.learn.lab import page_files
+from raft_threads.learn.lab import page_files, web
 from raft_threads.learn.lab.command import main
 from raft_threads.learn.lab.differences import difference
 from raft_threads.learn.lab.engine import Engine
@@ -454,6 +454,28 @@ def test_it_listens_on_this_machine_and_refuses_what_other_pages_ask(server: Pag
     assert status == 200 and "default-src 'none'" in headers["Content-Security-Policy"]
     for path in ("/../run.py", "/run.py", "/%2e%2e/run.py"):
         assert answer(server.server_port, "GET", path)[0] == 404
+
+
+REJECTED = [({"Host": "example.org"}, 403), ({"Content-Type": "text/plain"}, 415)]
+
+
+@pytest.mark.parametrize("headers, status", REJECTED)
+def test_it_reads_a_question_before_it_rejects_it(server, monkeypatch, headers, status):
+    """Closing with unread input resets the connection, and Windows then discards the answer."""
+    monkeypatch.setattr(web, "BODY_TIMEOUT", 30)
+    headers = {"Host": "localhost", "Content-Length": web.MOST_BYTES, **headers}
+    lines = ["POST /play HTTP/1.1", *(f"{name}: {value}" for name, value in headers.items()), "", "x" * web.MOST_BYTES]
+    with socket.create_connection(server.server_address, 30) as browser, browser.makefile("rb") as answers:
+        browser.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 65536)  # so that we are still sending at a reset
+        browser.sendall("\r\n".join(lines).encode())
+        assert answers.read().startswith(b"HTTP/1.1 %d" % status)
+
+
+@pytest.mark.parametrize("headers, status", REJECTED)
+@pytest.mark.parametrize("length, timeout", [(10, 0.01), (web.MOST_BYTES + 1, None), ("many", None)])
+def test_it_rejects_a_question_whose_body_never_comes(server, monkeypatch, headers, status, length, timeout):
+    monkeypatch.setattr(web, "BODY_TIMEOUT", timeout)
+    assert answer(server.server_port, "POST", "/play", **headers, **{"Content-Length": length})[0] == status
 
 
 @pytest.mark.parametrize(
