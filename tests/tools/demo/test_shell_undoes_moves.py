@@ -57,4 +57,21 @@ def test_the_term_of_a_removed_server_is_blamed_only_if_it_has_reached_the_leade
             cluster.run_for(5)
         said = " ".join(type_in("add 3").split())
     assert "not executed" in said
-    assert ("n3 has raised its term" in said) == deposes
+    assert ("n3 has a newer term" in said) == deposes
+
+
+def test_a_former_leader_whose_term_another_removed_server_has_raised_gets_the_remedy_too():
+    seed = random.SystemRandom().randrange(1_000_000)
+    print(f"shell_on(5, seed={seed}) replays this")
+    with shell_on(5, seed) as (cluster, type_in):
+        for line in ("timeout 2", "cut 1", "remove 1", "remove leader"):
+            type_in(line)
+            cluster.run_for(5)
+        type_in("heal")
+        cluster.run_for(5)
+        said = " ".join(type_in("add 2").split())
+        assert "n2 has a newer term" in said and "raised" not in said
+        for line in re.search(r"as a new server: (.*?)\.", said)[1].split(", "):
+            cluster.run_for(5)
+            type_in(line)
+        assert sorted(cluster.members()) == ["n2", "n3", "n4", "n5"]
