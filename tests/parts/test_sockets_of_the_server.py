@@ -12,6 +12,7 @@ from typing import Any, Optional
 
 import pytest
 from raw_sockets import (
+    CLOSED,
     HELLO,
     PATIENCE,
     Listening,
@@ -220,10 +221,11 @@ def test_a_hundred_megabytes_without_a_newline_are_not_taken_in() -> None:
     with Listening() as listening:
         with listening.greet() as client:
             client.send(b'{"type":"command","timeout":1,"lines":1}\n')
-            with suppress(BrokenPipeError, ConnectionResetError):
+            with suppress(*CLOSED):
                 while sent < 100 * len(chunk):
                     sent += client.socket.send(chunk)
-            assert "longer than" in refusal_of(client)
+            with suppress(*CLOSED):  # on Windows, a reset discards a reply that was not read yet
+                assert "longer than" in refusal_of(client)
         assert sent < 40 * len(chunk)
         assert listening.still_serves()
 
@@ -270,7 +272,7 @@ def test_a_hello_has_one_deadline_however_busily_it_is_sent(monkeypatch: pytest.
                 with suppress(socket.timeout):
                     assert client.socket.recv(1) == b"", "it is not answered"
                     raise ConnectionResetError
-        assert isinstance(ended.value, (ConnectionResetError, BrokenPipeError))
+        assert isinstance(ended.value, CLOSED)
 
 
 def test_the_kernel_finds_out_about_peers_that_vanish_and_holds_no_answer_back() -> None:
