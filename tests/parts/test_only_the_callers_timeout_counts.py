@@ -111,6 +111,23 @@ def test_a_call_that_times_out_in_the_state_machine_does_not_blame_the_majority(
         assert first.result() == b"done"
 
 
+def test_while_apply_is_slow_a_new_client_is_not_told_that_its_command_is_committed(tmp_path):
+    finish = threading.Event()
+    slow = counter_with(apply=lambda self, command: finish.wait() and b"done")
+    with serving(tmp_path, slow) as (server, client):
+        client.query(b"")  # waits for the election
+        server.node.submit(b"count")
+        said, timeout = "", 0.1
+        try:
+            while "is committed" not in said:  # a busy machine needs longer to commit the registration
+                with Client(client._cluster, timeout=timeout) as new, pytest.raises(NotExecuted) as failure:
+                    new.execute(b"count")
+                said, timeout = str(failure.value), 2 * timeout
+        finally:
+            finish.set()
+    assert said.startswith("the command has not run") and "the registration is committed" in said
+
+
 def test_a_server_that_is_slow_to_accept_gets_more_time(tmp_path, monkeypatch):
     monkeypatch.setattr(leader_requests, "CONNECT_TIMEOUT", 0.01)
 

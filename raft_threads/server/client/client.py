@@ -7,6 +7,7 @@ execute it only once. Only if no server answers in time is the outcome unknown. 
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any, Callable, NoReturn, Optional
@@ -209,7 +210,11 @@ class Client:
 
     def _register(self, deadline: Deadline) -> int:
         """Open a session (§8; Diss. §6.3, RegisterClient). An unused one does no harm."""
-        answer = self._leader.ask(Registered, lambda timeout: Register(timeout), deadline, Repeating.HARMLESS)
+        try:
+            answer = self._leader.ask(Registered, lambda timeout: Register(timeout), deadline, Repeating.HARMLESS)
+        except NotExecuted as error:
+            error.args = (_about_the_registration(str(error)),)
+            raise
         return answer.client_id
 
     # For operators (§6, §7; Diss. §3.10)
@@ -268,6 +273,14 @@ class Client:
     def _deadline(self) -> Deadline:
         """Return the deadline of an operation that begins now."""
         return Deadline(self._timeout, self._runtime)
+
+
+def _about_the_registration(problem: str) -> str:
+    """Reword a server's `problem`. Servers of all releases call any entry "the command", but it isn't the caller's."""
+    reworded = re.sub("the command(?= is committed| was not committed|'s entry)", "the registration", problem)
+    if reworded == problem:
+        return problem
+    return f"the command has not run, because the client could not register its session first: {reworded}"
 
 
 def _value_in(answer: bytes, name: str = "ok", *types: type[Any]) -> Any:

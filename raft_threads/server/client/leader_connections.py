@@ -11,6 +11,7 @@ from typing import Optional
 
 from raft_threads.server.network.addresses import Address
 from raft_threads.server.network.connection import CannotConnect, Connect, Connection
+from raft_threads.server.network.dialling import means_down
 from raft_threads.server.system.runtime import Runtime
 
 
@@ -57,7 +58,7 @@ class LeaderConnections:
         try:
             connection = self._connect(address, timeout)
         except CannotConnect as error:
-            if asked is not None and isinstance(error.__cause__, ConnectionRefusedError):
+            if asked is not None and means_down(error.__cause__):
                 asked[address] = False  # it is down now, even if it has answered before
             self.did_not_lead(address, None)
             raise

@@ -279,12 +279,13 @@ def _has_failed_or_rejects_us(problem: str) -> bool:
 def how_many_answered(answered: int, asked: int) -> str:
     """Return a hint on why there is no leader. It names no size of the cluster: we may lack some of the addresses."""
     servers = "1 server" if asked == 1 else f"{asked} servers"
-    if answered < asked:
+    if 2 * answered <= asked:
         return f"we asked {servers}, and {answered} answered; a leader needs a majority of the whole cluster"
     unless = "unless no election timeout has elapsed yet"
     if asked == 1:
         return f"we asked 1 server, and it answered, but does not lead; its log shows why, {unless}"
-    return f"we asked {servers}, and all answered, but none of them leads; their logs show why, {unless}"
+    count = "all" if answered == asked else answered
+    return f"we asked {servers}, and {count} answered, but none of them leads; their logs show why, {unless}"
 
 
 def no_result(text: str, doubt: Optional[str]) -> NoResult:

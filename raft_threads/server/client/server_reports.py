@@ -9,6 +9,7 @@ from raft_threads.server.client.leader_requests import LONGEST_ATTEMPT_TIMEOUT, 
 from raft_threads.server.network.addresses import Address
 from raft_threads.server.network.client_messages import ServerStatus, StatusRequest, Welcome
 from raft_threads.server.network.connection import CannotConnect, Connect, ConnectionLost
+from raft_threads.server.network.dialling import means_down
 from raft_threads.server.network.wire import Message
 from raft_threads.server.system.runtime import Runtime
 
@@ -48,7 +49,7 @@ def ask_each(
         try:
             welcome, answer = _ask_within(timeout, cluster[name], connect, StatusRequest(), timeout, runtime)
         except (CannotConnect, ConnectionLost) as error:
-            if not isinstance(error.__cause__, ConnectionRefusedError):
+            if not means_down(error.__cause__):
                 problems[name] = str(error)
             return
         if isinstance(answer, ServerStatus):

@@ -16,6 +16,7 @@ from typing import Callable, Optional
 
 from raft_threads.server.network.addresses import Address
 from raft_threads.server.network.sockets import hang_up
+from raft_threads.server.system import platforms
 from raft_threads.server.system.forks import keep_from_children
 from raft_threads.server.system.platforms import describe_error
 from raft_threads.server.system.running_time import CLOCK
@@ -108,6 +109,11 @@ def dial(address: Address, timeout: float, interruption: Optional[Interruption] 
         raise
     connected.settimeout(seconds_until(deadline))
     return connected
+
+
+def means_down(error: Optional[BaseException]) -> bool:
+    """Return whether an error of `dial` means that no server listens. A slow refusal comes after our timeout."""
+    return isinstance(error, ConnectionRefusedError) or (platforms.REFUSES_SLOWLY and isinstance(error, _TimedOut))
 
 
 def seconds_until(deadline: float) -> float:
