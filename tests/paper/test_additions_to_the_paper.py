@@ -56,7 +56,7 @@ def test_the_index_to_try_next_is_in_range_whatever_the_follower_answers(rejecte
 
 def test_a_rejection_says_where_the_conflict_begins():
     """§5.3: The follower's entry 3 is of term 2, which begins at index 2."""
-    n2 = server(1, 2, 2, id="n2", current_term=4)
+    n2 = server(1, 2, 2, 3, id="n2", current_term=4)
 
     reply = replication.handle_append_entries(n2, append_entries(term=4, prev=(3, 4)))
 

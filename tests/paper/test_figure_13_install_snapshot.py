@@ -64,6 +64,16 @@ def test_a_chunk_of_a_deposed_leader_is_refused_although_it_is_the_next_one():
     assert n2.leader_id is None
 
 
+def test_a_candidate_follows_the_terms_leader_even_if_it_does_not_need_the_snapshot():
+    """F2.Candidates.3: Like an AppendEntries, each chunk of the candidate's own term comes from the winner."""
+    n2 = candidate(1, 1, 2, 2, 2, id="n2", current_term=3)
+    n2.commit_index = 5
+
+    compaction.handle_install_snapshot(n2, FIRST)
+
+    assert n2.role is Role.FOLLOWER, "n1 leads this term, so the candidate must give up"
+
+
 # Receiver 2 to 4: create the file, write the chunks, and wait for more
 
 
@@ -118,6 +128,16 @@ def test_a_follower_that_has_restarted_asks_for_the_first_chunk():
     assert reply == InstallSnapshotReply(3, bytes_stored=0)
     assert n2.incoming is None
     assert not compaction.wants_chunk(n2, SECOND)
+
+
+def test_a_follower_with_a_long_log_of_other_entries_needs_the_snapshot():
+    """Fig. 13: The snapshot ends with entry 5 of term 2. The follower has an entry 5, but from a deposed leader."""
+    n2 = server(1, 1, 1, 1, 1, 1, id="n2", current_term=3, commit_index=1)
+
+    reply = compaction.handle_install_snapshot(n2, FIRST)
+
+    assert reply.bytes_stored == 0, "or the leader counts n2 for entries that n2 lacks"
+    assert compaction.wants_chunk(n2, FIRST)
 
 
 def test_a_follower_that_is_installing_a_snapshot_asks_for_the_last_chunk_again():

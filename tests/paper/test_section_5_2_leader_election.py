@@ -239,6 +239,18 @@ def test_a_candidate_that_hears_of_the_terms_leader_becomes_its_follower():
     assert n1.current_term == 2
 
 
+@pytest.mark.rule("F2.Candidates.3")
+def test_a_candidate_follows_the_terms_leader_even_if_their_logs_differ():
+    """F2.Candidates.3: A request that fails the consistency check still comes from the winner of this term."""
+    n1 = candidate(1, current_term=2)
+    request = append_entries(term=2, prev=(2, 1), leader_id="n3")
+
+    reply = replication.handle_append_entries(n1, request)
+
+    assert not reply.success
+    assert n1.role is Role.FOLLOWER, "n3 leads this term, so the candidate must give up"
+
+
 # Paragraph 5: (c) a period of time goes by with no winner
 
 

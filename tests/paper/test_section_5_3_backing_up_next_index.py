@@ -30,6 +30,17 @@ def test_the_leader_retries_with_earlier_entries_until_the_follower_agrees():
     assert n1.next_index["n2"] == 6
 
 
+@pytest.mark.beyond_the_paper  # an answer may rely on conflict_index, which our followers always send
+def test_the_leader_backs_up_again_after_a_second_rejection():
+    """F2.Leaders.3.2: Each rejection lowers next_index, also if the reply has only the two fields of Fig. 2."""
+    n1 = leader(1, 1, 1, 4, next_index={"n2": 3})
+    request, refusal = append_entries(1, 4, term=4, prev=(2, 1)), AppendEntriesReply(term=4, success=False)
+
+    replication.handle_append_entries_reply(n1, "n2", request, refusal)
+
+    assert 1 <= n1.next_index["n2"] < 3
+
+
 @pytest.mark.beyond_the_paper
 @pytest.mark.rule("F2.Leaders.3.2")
 @pytest.mark.parametrize("conflict_index", [None, 0])

@@ -227,6 +227,15 @@ def test_a_new_server_remembers_the_first_leader_that_it_hears_from():
     assert n4.joined_at == (3, 7)
 
 
+def test_a_new_server_that_knows_the_term_already_still_notes_its_first_leader():
+    """Ours, not the paper's: the leader's term decides whether it is deposed, and not the term of any entry."""
+    n4, first = server(id="n4", servers=(), current_term=3), AppendEntries(3, "n2", 8, 2, (), leader_commit=7)
+
+    membership.note_first_leader(n4, first)
+
+    assert n4.joined_at == (3, 7)
+
+
 def test_a_new_server_does_not_count_a_deposed_leader_as_the_first():
     """Ours, not the paper's: the message's term is older than the server's."""
     n4, late = server(id="n4", servers=(), current_term=5), AppendEntries(3, "n2", 8, 2, (), leader_commit=7)

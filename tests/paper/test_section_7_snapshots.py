@@ -231,7 +231,7 @@ def test_a_snapshot_is_not_due_while_it_would_leave_most_of_the_log(last_applied
 )
 def test_many_entries_call_for_a_snapshot_unless_that_is_much_larger_than_the_log(limit, snapshot_per_log_byte, is_due):
     """Ours, not the paper's: the garbage collector's pauses grow with the number of entries, not with their size."""
-    n1 = server(1, 1, 1, commit_index=3, last_applied=3)
+    n1 = server(1, 1, 1, commit_index=2, last_applied=2)
 
     due = compaction.has_too_many_entries(n1, limit, snapshot_per_log_byte * n1.log.size_bytes)
 

@@ -1,5 +1,7 @@
 """If a learner makes a mistake that a chapter calls tempting, the first failure explains it in Raft's terms."""
 
+import re
+
 import pytest
 from scratch_copies import EXERCISES, WHOLE_CHECK, checked, copy_for
 
@@ -72,3 +74,21 @@ def test_the_first_failure_says_what_goes_wrong(tmp_path, monkeypatch, name, our
     assert not is_green
     first_failure = said.split("      test_")[1]
     assert explanation in first_failure and " ..." not in first_failure
+
+
+@WHOLE_CHECK
+@pytest.mark.parametrize(
+    "name",
+    [
+        "replication",
+        "F13.1",
+        *(pytest.param(each, marks=pytest.mark.soak) for each in ("F2.AppendEntries.1", "compaction")),
+    ],
+)
+def test_a_handler_that_recognizes_the_leader_too_late_is_red(tmp_path, monkeypatch, name):
+    monkeypatch.chdir(tmp_path)
+    ours = read_source(PROJECT / EXERCISES[name].path)
+    answer = re.sub(r"(.*recognize_leader\(state, request.*\n)(    if .*\n.*\n)", r"\2\1", ours)
+    copy_for(name).write_text(answer, encoding="utf-8")
+    is_green, said = checked(name)
+    assert not is_green and "so the candidate must give up" in said and "F2.Candidates.3" in said
