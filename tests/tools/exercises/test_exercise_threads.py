@@ -66,6 +66,12 @@ def test_a_put_that_waits_for_the_next_command_is_not_green(server, say, gives_u
     assert code == 1 and "even if no other one follows" in said and seen in said
 
 
+def test_a_put_that_waits_for_later_commands_too_is_not_green(server, say):
+    solve(server, say, "commit_index < entry.index", "commit_index < self.state.log.last_index")
+    code, out, _ = say("run_demo.py", "exercise", "check", server.parent)
+    assert code == 1 and "even if a later one is not committed" in " ".join(out.split())
+
+
 RESTARTS = "if election.restarts_election_timer(reply, request_term=fields[0]):"
 HAS_ENTRIES = "replication.has_entries_for(self.state, peer), TIMING"
 
@@ -103,6 +109,7 @@ SHORTCUTS = [
     (optional_parts.NEW_TIMEOUTS, "TIMING, random.random())", "TIMING, random.Random(self.state.id).random())"),
     (optional_parts.ASKING_ONCE, "election.awaits_vote_of(self.state, peer))", "self.state.role is Role.CANDIDATE)"),
     (optional_parts.ENTRIES_AT_ONCE, HAS_ENTRIES, "False, TIMING"),
+    (optional_parts.ENTRIES_AT_ONCE, f"self.save()\n            {PUT_WAITS}", PUT_WAITS),
     (optional_parts.STEADY_HEARTBEATS, IDLES, "self.changed.wait(TIMING.heartbeat_interval)"),
     (optional_parts.STEADY_HEARTBEATS, IDLES, IDLES.replace("TIMING", "2 * TIMING")),
     (optional_parts.TIMER_RUNS_ON, RESTARTS, "if reply.term == fields[0]:"),

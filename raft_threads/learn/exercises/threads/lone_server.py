@@ -164,6 +164,7 @@ class LoneServer(Run):
         end_ns = self.scheduler.now_ns + self.timeout * SECOND
         while not self._sent and self.scheduler.now_ns < end_ns:
             self._pause(0.001)
+        self._pause(0.002)  # until the replies are in, because they would wake the threads that `put` must wake
         self._in_a_thread(lambda: self._server.put("x=1"))
         self._pause(interval / 2)
         has_entries = any(isinstance(request, AppendEntries) and request.entries for _, request in self._sent)

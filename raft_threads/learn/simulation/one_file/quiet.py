@@ -10,9 +10,12 @@ from typing import Optional
 from raft_threads.learn.simulation.one_file import stalls
 from raft_threads.learn.simulation.one_file.cluster import Cluster
 from raft_threads.learn.simulation.one_file.explain import Mistake
+from raft_threads.learn.simulation.one_file.records import ServerThread
 
 # A correct server may fail once, because of split votes, or an election while its `put` waits.
 ATTEMPTS = 3
+# We look at the cluster every 10 ms. With such a disk, we see an entry arrive before it is acknowledged.
+SLOW_FSYNC_MS = 25
 WHEN = "a bare majority is connected, and no commands arrive"
 
 
@@ -49,10 +52,35 @@ def _put_once(run: Cluster) -> Optional[Mistake]:
     """Return why the leader's `put` doesn't return True; None if it does."""
     run.put(run.running[run.leader()])
     put = run.puts[-1]
-    sentence = "A command must be committed and answered even if no other one follows."
-    if not run.run_until(lambda: put.task.done, run.progress_timeout(), puts=False):
-        stuck = stalls.endless_put(put, run.recent(), run.sources, "does not return")
-        return stuck._replace(sentence=f"{sentence} But {stuck.sentence}", rules=stuck.rules or ["F2.Leaders.2"])
-    if put not in run.successful_puts:
-        return Mistake(f"{sentence} But on the leader {put.process.name}, `put` returns False.", rules=["F2.Leaders.2"])
-    return None
+    demand = "A command must be committed and answered even if no other one follows."
+    mistake = _wait_for(run, put, demand)
+    if mistake is None and put not in run.successful_puts:
+        return Mistake(f"{demand} But on the leader {put.process.name}, `put` returns False.", rules=["F2.Leaders.2"])
+    return mistake
+
+
+def commit_the_first_of_two(run: Cluster) -> None:
+    """Partition the leader off between the commits of two commands. The first `put` must not wait for the second."""
+    leader = run.running[run.leader()]
+    followers = [each for each in run.running.values() if each is not leader]
+    term, index = run.term(leader.name), leader.state.log.last_index + 1
+    run.fsync_ms.update({each.name: SLOW_FSYNC_MS for each in followers})
+    run.put(leader)
+    first = run.puts[-1]
+    if not run.run_until(lambda: any(each.state.log.term_at(index) == term for each in followers), 1, puts=False):
+        return  # there was an election
+    run.put(leader)
+    is_committed = run.run_until(lambda: leader.state.commit_index >= index, run.timeout, puts=False)
+    run.partition(*run.servers)
+    if is_committed and run.term(leader.name) == term:
+        mistake = _wait_for(run, first, "A committed command must be answered even if a later one is not committed.")
+        if mistake is not None:
+            run.fail(mistake)
+
+
+def _wait_for(run: Cluster, put: ServerThread, demand: str) -> Optional[Mistake]:
+    """Return the `demand`, and why `put` doesn't return; None if it does."""
+    if run.run_until(lambda: put.task.done, run.progress_timeout(), puts=False):
+        return None
+    stuck = stalls.endless_put(put, run.recent(), run.sources, "does not return")
+    return stuck._replace(sentence=f"{demand} But {stuck.sentence}", rules=stuck.rules or ["F2.Leaders.2"])

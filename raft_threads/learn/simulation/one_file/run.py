@@ -64,6 +64,7 @@ class Run(Cluster):
         self.end()
         if self.seed % 4 == 0:
             quiet.commit_one_command(self)
+            quiet.commit_the_first_of_two(self)
 
     def name_the_servers(self) -> None:
         """Execute the file once without making a server, to read its PORTS."""
