@@ -52,6 +52,14 @@ CORRECT = {
         "and self.state.current_term == entry.term, 8)",
     ),
     "a thread for each heartbeat, without a timeout": (POLLING, "(0.07)", "(0.035)", "]), 1)", "]))", "(20)", "(400)"),
+    "a put that first commits another entry": (
+        FIRST,
+        "entry = replication.append_command(",
+        f"""entry = replication.append_command(self.state, b"register")
+            {PUT_ENDS.replace("return", "if not")}:
+                return False
+            entry = replication.append_command(""",
+    ),
     "slow timing": (FIRST, "Timing()", "Timing(1.5, 3.0, 0.5)"),
 }
 # The same, after the rule that the report must name first, if one is to blame.

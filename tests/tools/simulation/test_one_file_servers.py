@@ -60,6 +60,10 @@ def test_each_seed_that_loses_a_follower_finds_a_former_leader_whose_timer_has_s
     assert [words in report_on(program(*server), seed).caption for seed in (0, 5)] == [True, True]
 
 
+def test_a_put_need_not_return_before_its_own_command_is_committed():
+    assert report_on(program(*CORRECT["a put that first commits another entry"]), 0).caption == ""
+
+
 def test_a_put_with_a_long_time_limit_is_not_said_never_to_return():
     assert report_on(program(*CORRECT["a put that only gives up after 8 s"]), 0).caption == ""
 

@@ -49,6 +49,7 @@ class Cluster(World):
         self.folder = ""
         self.disks: dict[str, Disk] = {}
         self.commands, self.acknowledged = 0, 0
+        self.last_command = ""
         self.puts: list[ServerThread] = []
         self.successful_puts: set[ServerThread] = set()
         self.starting: list[ServerThread] = []
@@ -112,7 +113,7 @@ class Cluster(World):
     def put(self, process: Process) -> None:
         """Call `put` in a new thread, and check its answer."""
         self.commands += 1
-        command = f"x={self.commands:04}"
+        command = self.last_command = f"x={self.commands:04}"
 
         def client() -> None:
             thread.is_fresh = True

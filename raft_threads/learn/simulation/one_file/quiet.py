@@ -66,13 +66,14 @@ def commit_the_first_of_two(run: Cluster) -> None:
     term, index = run.term(leader.name), leader.state.log.last_index + 1
     run.fsync_ms.update({each.name: SLOW_FSYNC_MS for each in followers})
     run.put(leader)
-    first = run.puts[-1]
+    first, command = run.puts[-1], run.last_command
     if not run.run_until(lambda: any(each.state.log.term_at(index) == term for each in followers), 1, puts=False):
         return  # there was an election
     run.put(leader)
-    is_committed = run.run_until(lambda: leader.state.commit_index >= index, run.timeout, puts=False)
+    is_committed = run.run_until(lambda: run.states.is_committed(command), run.timeout, puts=False)
+    connected = set(run.servers) - run.partitioned
     run.partition(*run.servers)
-    if is_committed and run.term(leader.name) == term:
+    if is_committed and max(map(run.term, connected)) == term:
         mistake = _wait_for(run, first, "A committed command must be answered even if a later one is not committed.")
         if mistake is not None:
             run.fail(mistake)
