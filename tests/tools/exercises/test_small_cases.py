@@ -14,6 +14,7 @@ from raft_threads.learn.exercises.section_5.raft_file import SOLUTION, RaftFile
 from raft_threads.learn.exercises.section_5.search import first_trouble
 from raft_threads.learn.exercises.section_5.try_cases import first_wrong_case
 
+SOLVED = SOLUTION.read_text(encoding="utf-8")
 SOUND = [SOLUTION, *sorted(Path(__file__).with_name("sound_answers").glob("*.py"))]
 
 
@@ -60,12 +61,27 @@ def test_a_candidate_must_win_if_each_vote_of_a_bare_majority_arrives_once(check
 @pytest.mark.parametrize("mistake", [each for each in MISTAKES if each != "endless loop"])
 def test_the_cases_alone_find_each_typical_mistake(tmp_path, mistake):
     function = MISTAKES[mistake][0]
-    assert wrong_case_in(file_with(mistake), tmp_path, "to_save" if function == "restart" else function)
+    assert wrong_case_in(file_with(mistake), tmp_path, "restart" if function == "to_save" else function)
 
 
 @pytest.mark.parametrize("choice", RIGHT)
 def test_no_case_accuses_another_choice(tmp_path, choice):
-    assert not wrong_case_in(file_with(choice), tmp_path, RIGHT[choice][0])
+    function = RIGHT[choice][0]
+    assert not wrong_case_in(file_with(choice), tmp_path, "restart" if function == "to_save" else function)
+
+
+def test_a_function_may_rely_on_what_the_learners_own_election_has_left(tmp_path):
+    notes = "me.role = LEADER; me.votes = set(); FIRST[me] = me.log.last_index + 1"
+    text = SOLVED.replace("me.role = LEADER", notes) + "FIRST = {}\n"
+    text = text.replace("me.log[n].term == me.current_term", "n >= FIRST[me]")
+    text = text.replace("if me.role is CANDIDATE and", "if me.votes and me.role is not FOLLOWER and")
+    assert not wrong_case_in(text, tmp_path, "request_vote_reply", "advance_commit_index")
+
+
+@pytest.mark.parametrize("field, rule", [("role", "must restart as a follower"), ("last_applied", "F2.State.5")])
+def test_volatile_state_must_not_survive_a_restart(tmp_path, field, rule):
+    text = SOLVED.replace("me.log}", f'me.log, "more": me.{field}}}') + f'    me.{field} = saved["more"]\n'
+    assert rule in wrong_case_in(text, tmp_path, "restart")
 
 
 @pytest.mark.parametrize("answer", SOUND, ids=lambda path: path.stem)

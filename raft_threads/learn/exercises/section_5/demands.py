@@ -196,8 +196,10 @@ def apply(me: Box, now: Box, result: list[LogEntry]) -> Unmet:
         yield f"F2.AllServers.1: entry {result[-1].index} is not committed, so n1 must not apply it."
 
 
-def to_save(me: Box, now: Box, result: None) -> Unmet:
-    if (now.commit_index, now.last_applied) != (0, 0):
-        yield "F2.State.4, F2.State.5: n1 knew of no committed entry, so commit_index and last_applied must be 0."
+def restart(me: Box, now: Box, result: None) -> Unmet:
+    if now.commit_index > me.commit_index:  # Fig. 2 doesn't save it, but that does no harm
+        yield "F2.State.4: a restart commits no entry."
+    if now.last_applied != 0:
+        yield "F2.State.5: the state machine is empty after a restart, so last_applied must be 0."
     if (now.role, now.current_term, now.voted_for, now.log) != (FOLLOWER, me.current_term, me.voted_for, me.log):
         yield "F2.State.1 to F2.State.3: n1 must restart as a follower, with the same term, vote and log."

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple, Optional
 
 from raft_threads.learn.exercises.section_5.learner_api import CANDIDATE, FOLLOWER, LEADER
 from raft_threads.learn.rules.server_names import FIVE, THREE
-from raft_threads.log import LogEntry
+from raft_threads.log import COMMAND, NO_OP, LogEntry
 from raft_threads.messages import AppendEntries, AppendEntriesReply, RequestVote, RequestVoteReply
 from raft_threads.state import Role
 
@@ -49,8 +49,8 @@ def term_at(log: Terms, index: int) -> int:
 
 @lru_cache(maxsize=None)
 def entries_of(log: Terms) -> tuple[LogEntry, ...]:
-    """Return the entries with these terms."""
-    return tuple(LogEntry(index, term) for index, term in enumerate(log, 1))
+    """Return the entries with these terms. The first one of each term is its leader's no-op."""
+    return tuple(LogEntry(at + 1, term, COMMAND if term in log[:at] else NO_OP) for at, term in enumerate(log))
 
 
 def on_a_majority(leader: Box) -> list[int]:
@@ -101,8 +101,8 @@ def _any_server() -> Iterator[Box]:
 
 
 def no_leaders() -> Iterator[Case]:
-    """Yield followers and candidates."""
-    return ((me, {}) for me in _any_server() if me.role is not LEADER)
+    """Yield followers and candidates, in a term that can have a leader."""
+    return ((me, {}) for me in _any_server() if me.role is not LEADER and me.current_term > 0)
 
 
 def terms() -> Iterator[Case]:
@@ -152,8 +152,8 @@ def winners() -> Iterator[Case]:
 def answered_requests() -> Iterator[Case]:
     """Yield each kind of request to a follower in term 2, with its reply."""
     me = Box(FOLLOWER, 2, None, (1,))
-    for term, voted_for, last in ((2, "n2", 1), (2, "n3", 1), (2, None, 0), (1, None, 0)):
-        request, reply = RequestVote(term, "n2", last, last), RequestVoteReply(2, voted_for == "n2")
+    for term, voted_for, last in ((2, "n2", 1), (2, "n3", 1), (2, None, 0), (1, None, 0), (1, "n2", 0)):
+        request, reply = RequestVote(term, "n2", last, last), RequestVoteReply(2, (term, voted_for) == (2, "n2"))
         yield me._replace(voted_for=voted_for), {"request": request, "reply": reply}
     for log, previous, last in (((1, 2), 1, 1), ((1, 2), 0, 1), ((1, 2), 2, 2), ((1,), 1, 1)):
         success = log[-1] == 2 and previous <= 1
@@ -258,6 +258,9 @@ def entries_to_apply() -> Iterator[Case]:
                 yield me._replace(commit_index=commit_index, last_applied=last_applied), {}
 
 
-def disks() -> Iterator[Case]:
-    """Yield each term, vote and log that a disk may store."""
-    return ((Box(FOLLOWER, me.current_term, me.voted_for, me.log), {}) for me in _any_server())
+def crashes() -> Iterator[Case]:
+    """Yield servers of all roles that are about to crash, and followers that have applied their logs."""
+    for me in _any_server():
+        yield me, {}
+        if me.role is FOLLOWER:
+            yield me._replace(commit_index=len(me.log), last_applied=len(me.log)), {}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import textwrap
 from collections.abc import Collection, Iterator, Mapping, Set
+from copy import copy
 from functools import partial
 from typing import Any, Callable, Optional
 
@@ -14,6 +15,7 @@ from raft_threads.learn.exercises.section_5.learner_api import OF_LEADERS
 from raft_threads.learn.exercises.section_5.search import Attempt, Trouble
 from raft_threads.learn.exercises.section_5.small_cases import Box, Case, entries_of
 from raft_threads.log import Log, LogEntry
+from raft_threads.messages import RequestVote, RequestVoteReply
 from raft_threads.server.events.trace import Header, Trace
 from raft_threads.state import Role, State
 
@@ -33,7 +35,7 @@ CASES: dict[str, Callable[[], Iterator[Case]]] = {
     "advance_commit_index": small_cases.replicated_logs,
     "follow_commit_index": small_cases.accepted_requests,
     "apply": small_cases.entries_to_apply,
-    "to_save": small_cases.disks,  # and `restart`, which reads what it returns
+    "restart": small_cases.crashes,  # with what `to_save` returns
 }
 
 
@@ -62,7 +64,10 @@ def _size_of(case: Case) -> tuple[int, int, int]:
 def _try_case(functions: Functions, name: str, me: Box, arguments: Mapping[str, Any]) -> Optional[Trouble]:
     """Return the case and the first demand that it doesn't meet; None if it meets all."""
     try:
-        result, state = _call(functions, name, _state_of(me), *arguments.values())
+        state = _state_of(me, functions)
+        if me.role is Role.LEADER:  # it need not keep its votes
+            me = me._replace(votes=copy(me_of(state).votes))
+        result, state = _call(functions, name, state, *arguments.values())
     except Mistake as mistake:
         return _trouble(me, arguments, {}, str(mistake))
     now = _box_of(state)
@@ -77,9 +82,14 @@ def _try_case(functions: Functions, name: str, me: Box, arguments: Mapping[str, 
 def _call(functions: Functions, name: str, state: State, *arguments: Any) -> tuple[Any, State]:
     """Call a function as a server does. Return its result, and the server's state afterwards."""
     bridge = Bridge(functions)
-    if name == "to_save":
+    if name == "restart" and name not in functions.in_use:  # ours doesn't know the names in their dict
         on_disk = {field: getattr(state, field) for field in ("id", "current_term", "voted_for", "log")}
         return None, bridge.State(**on_disk)
+    if name == "restart":
+        saved = functions.run("to_save", me_of(state))
+        restarted = State("n1", state.configuration.servers)
+        functions.run("restart", me_of(restarted), saved)
+        return None, restarted
     if name == "apply":
         return bridge.entries_to_apply(state, max_entries=1000), state
     if name == "append_entries_for":
@@ -92,12 +102,29 @@ def _call(functions: Functions, name: str, state: State, *arguments: Any) -> tup
     return result if name == "is_up_to_date" else None, state
 
 
-def _state_of(me: Box) -> State:
-    log = Log(entries_of(me.log))
-    state = State("n1", me.servers, me.current_term, me.voted_for, log, me.commit_index, me.last_applied, role=me.role)
+def _state_of(me: Box, functions: Functions) -> State:
+    """Return the server of a case. It gets its role from the learner's functions, as it would in a run."""
+    state = State("n1", me.servers, me.current_term, me.voted_for, Log(entries_of(me.log)))
+    if me.role is not Role.FOLLOWER:
+        _run_for_election(state, me, functions)
+    state.role, state.commit_index, state.last_applied = me.role, me.commit_index, me.last_applied
     state.next_index, state.match_index = dict(me.next_index), dict(me.match_index)
-    me_of(state).votes = set(me.votes)
     return state
+
+
+def _run_for_election(state: State, me: Box, functions: Functions) -> None:
+    """Go back to the term before, and collect `me.votes`. A candidate with a majority is about to become leader."""
+    log = state.log
+    state.log = Log([entry for entry in entries_of(me.log) if entry.term < me.current_term], log.start)
+    state.current_term, state.voted_for = me.current_term - 1, None
+    functions.run("start_election", me_of(state))
+    request = RequestVote(me.current_term, "n1", state.log.last_index, state.log.last_term)
+    for count, voter in enumerate(sorted(me.votes - {"n1"}), 2):
+        if me.role is Role.CANDIDATE and count > len(me.servers) / 2:
+            me_of(state).votes |= {voter}
+        else:
+            functions.run("request_vote_reply", me_of(state), voter, request, RequestVoteReply(request.term, True))
+    state.log = log
 
 
 def _box_of(state: State) -> Box:
