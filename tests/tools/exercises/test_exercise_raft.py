@@ -251,6 +251,12 @@ def test_other_ways_are_right_too(tmp_path: Path, name: str) -> None:
     assert "RED" not in said_of(file_with(name), tmp_path)
 
 
+@pytest.mark.parametrize(("first", "to_blame"), [("request.prev_log_index", None), ("1", "append_entries")])
+def test_a_rejection_may_delete_the_conflict_but_no_more(tmp_path: Path, first: str, to_blame: Optional[str]) -> None:
+    text = file_with("deletes a conflict while it rejects").replace("[request.prev_log_index :]", f"[{first} :]")
+    assert blamed(text, tmp_path, schedules.a_conflicting_entry_is_newer) == to_blame
+
+
 @pytest.mark.parametrize(
     ("ours", "theirs", "complaint"),
     [

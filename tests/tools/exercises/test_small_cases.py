@@ -70,6 +70,11 @@ def test_no_case_accuses_another_choice(tmp_path, choice):
     assert not wrong_case_in(file_with(choice), tmp_path, "restart" if function == "to_save" else function)
 
 
+def test_a_vote_that_is_not_granted_again_gets_a_hint_about_equal_ids(tmp_path):
+    said = wrong_case_in(file_with("compares ids with is"), tmp_path, "request_vote")
+    assert "compare ids with `==`, not `is`" in " ".join(said.split())
+
+
 def test_a_function_may_rely_on_what_the_learners_own_election_has_left(tmp_path):
     notes = "me.role = LEADER; me.votes = set(); FIRST[me] = me.log.last_index + 1"
     text = SOLVED.replace("me.role = LEADER", notes) + "FIRST = {}\n"

@@ -40,6 +40,8 @@ def request_vote(me: Box, now: Box, result: bool, request: RequestVote) -> Unmet
         grants, why = False, f"F2.RequestVote.2.1: n1 has voted for {me.voted_for} in this term, so it must deny n2"
     elif not _is_up_to_date(me, request):
         grants, why = False, "F2.RequestVote.2.2: n1's log is more up-to-date than n2's, so n1 must deny its vote"
+    elif me.voted_for == "n2":
+        grants, why = True, "F2.RequestVote.2: n2 has n1's vote, so it gets it again (compare ids with `==`, not `is`)"
     else:
         grants, why = True, "F2.RequestVote.2: n1 has voted for no other, and n2's log will do, so n2 gets the vote"
     voted_for = "n2" if grants else me.voted_for

@@ -119,7 +119,10 @@ class Server:
         if name not in SHARED:
             raise AttributeError(f"`me` has no {name}; it has {', '.join(sorted([*SHARED, *OWN]))}")
         if name in OF_LEADERS and self.role is not LEADER and not getattr(self._state, name):
-            raise AttributeError(f"{self.id} is a {self.role.value}: only leaders have {name}")
+            # become_leader may fill them before it sets the role.
+            is_elected = self.role is CANDIDATE and len(self.votes or ()) > len(self.servers) / 2
+            if not is_elected:
+                raise AttributeError(f"{self.id} is a {self.role.value}: only leaders have {name}")
         return getattr(self._state, name)
 
     def __setattr__(self, name: str, value: Any) -> None:

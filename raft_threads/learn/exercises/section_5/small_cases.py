@@ -112,11 +112,12 @@ def terms() -> Iterator[Case]:
 
 def vote_requests() -> Iterator[Case]:
     """Yield requests of n2, from our term or an earlier one: `see_term` has adopted any later one."""
+    candidate = b"n2".decode()  # as from a socket: equal to our voted_for, but another object
     for me in _any_server():
         ends = {(len(log), term_at(log, len(log))) for log in SHORT_LOGS if _can_coexist(me.log, log)}
         for term, (last_index, last_term) in product((me.current_term - 1, me.current_term), sorted(ends)):
             if last_term < term:
-                request = RequestVote(term, "n2", last_index, last_term)
+                request = RequestVote(term, candidate, last_index, last_term)
                 yield me, {"request": request}
                 if me.voted_for is None and (last_term, last_index) >= (term_at(me.log, len(me.log)), len(me.log)):
                     yield me._replace(voted_for="n2"), {"request": request}
