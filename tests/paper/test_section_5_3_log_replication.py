@@ -84,12 +84,15 @@ def test_a_message_carries_a_limited_number_of_entries_and_bytes_but_always_one_
 
 # Paragraph 5: the consistency check
 
+# If the leader's entry 2 has another term, n2 may delete its own at once. Our follower waits for the replacement.
+WITH_OR_WITHOUT_THE_CONFLICT = [[1, 1], [1]]
+
 
 @pytest.mark.rule("F2.AppendEntries.2")
 @pytest.mark.parametrize(
     "prev, fits",
-    [((3, 1), False), ((2, 2), False), ((2, 1), True), ((0, 0), True)],
-    ids=["a gap", "another term", "the same entry", "before the first entry"],
+    [((3, 1), False), ((2, 2), False), ((2, 1), True), ((1, 1), True), ((0, 0), True)],
+    ids=["a gap", "another term", "the same entry", "an earlier entry", "before the first entry"],
 )
 def test_a_follower_refuses_a_heartbeat_unless_it_has_the_entry_before_it(prev, fits):
     """F2.AppendEntries.2: A follower rejects an AppendEntries unless its log has the entry that comes before."""
@@ -100,23 +103,23 @@ def test_a_follower_refuses_a_heartbeat_unless_it_has_the_entry_before_it(prev, 
 
     assert reply.success == fits
     why = "a heartbeat may be late, so it must not delete entries that n2 has acknowledged"
-    assert terms_of(n2.log) == [1, 1], why
+    assert terms_of(n2.log) in (WITH_OR_WITHOUT_THE_CONFLICT if prev == (2, 2) else [[1, 1]]), why
 
 
 @pytest.mark.rule("F2.AppendEntries.2")
 @pytest.mark.parametrize(
-    "prev, terms",
-    [((3, 1), [1, 1]), ((2, 2), [1, 1]), ((2, 1), [1, 1, 3])],
+    "prev, allowed",
+    [((3, 1), [[1, 1]]), ((2, 2), WITH_OR_WITHOUT_THE_CONFLICT), ((2, 1), [[1, 1, 3]])],
     ids=["a gap", "another term", "the same entry"],
 )
-def test_a_follower_refuses_entries_unless_it_has_the_one_before_them(prev, terms):
+def test_a_follower_refuses_entries_unless_it_has_the_one_before_them(prev, allowed):
     """F2.AppendEntries.2: A follower appends new entries only if its log contains the entry just before them."""
     n2 = server(1, 1, id="n2", current_term=3)
     request = append_entries(3, term=3, prev=prev)
 
     replication.handle_append_entries(n2, request)
 
-    assert terms_of(n2.log) == terms
+    assert terms_of(n2.log) in allowed
 
 
 # Paragraphs 7 and 8: the followers' logs become like the leader's

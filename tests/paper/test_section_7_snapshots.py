@@ -64,16 +64,16 @@ def test_a_snapshot_that_is_older_than_the_last_one_discards_nothing():
 
 
 @pytest.mark.rule("S7.2")
-@pytest.mark.parametrize("prev_term, fits", [(3, True), (2, False)])
-def test_the_consistency_check_succeeds_at_the_last_included_entry(prev_term, fits):
+def test_the_consistency_check_succeeds_at_the_last_included_entry():
     """S7.2: The server has discarded that entry, but knows its term."""
     n2 = server(after=(5, 3), id="n2", current_term=9)
-    request = append_entries(4, 4, term=9, prev=(5, prev_term))
+    request = append_entries(4, 4, term=9, prev=(5, 3))
 
     reply = replication.handle_append_entries(n2, request)
 
-    assert reply.success == fits
-    assert terms_of(n2.log) == ([4, 4] if fits else [])
+    assert reply.success
+    assert terms_of(n2.log) == [4, 4]
+    assert not replication.matches_previous_entry(n2.log, 5, 2), "the last included entry has term 3, and not 2"
 
 
 @pytest.mark.parametrize(

@@ -23,6 +23,14 @@ MISTAKES = {
         "state.log.delete_from(request.prev_log_index + 1)",
         "must not delete entries that n2 has acknowledged",
     ),
+    "a heartbeat deletes entries of earlier terms": (
+        "F2.AppendEntries.1",
+        "delete_conflicting_entries(state.log, request.entries)",
+        "delete_conflicting_entries(state.log, request.entries)\n"
+        "    if not request.entries and request.prev_log_index and state.log.last_term < request.term:\n"
+        "        state.log.delete_from(request.prev_log_index + 1)",
+        "must not delete entries that n2 has acknowledged",
+    ),
     "the longer log wins": (
         "F2.RequestVote.2.2",
         "(last_log_term, last_log_index) >= (log.last_term, log.last_index)",

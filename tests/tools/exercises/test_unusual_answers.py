@@ -10,7 +10,7 @@ import pytest
 from scratch_copies import EMPTY, EXERCISES, RIGHT, RULE, WHOLE_CHECK, checked, copy_for
 from terminals import Terminal
 
-from raft_threads.learn.exercises.exercise import read_source
+from raft_threads.learn.exercises.exercise import PROJECT, read_source
 from raft_threads.learn.exercises.rule_or_module import run_tests
 from raft_threads.learn.exercises.rule_or_module.run_tests import stages_of
 from raft_threads.learn.exercises.rule_or_module.scratch_copy import make_scratch
@@ -75,3 +75,20 @@ def test_at_a_breakpoint_check_ends_at_once_with_a_command_that_gives_a_prompt(t
     with Terminal(shlex.split(terminal.text.splitlines()[-1])) as terminal:
         assert f"{path.resolve()}(" in terminal.prompt()
         assert terminal.ask("p type(log).__name__") == "'Log'\n"
+
+
+@WHOLE_CHECK
+@pytest.mark.soak
+@pytest.mark.usefixtures("say")
+@pytest.mark.parametrize("name", ["F2.AppendEntries.1", "replication"])
+def test_a_follower_may_delete_a_conflict_while_it_rejects(name: str) -> None:
+    ours = "return refusal_with_conflict(state, request.prev_log_index)"
+    theirs = """reply = refusal_with_conflict(state, request.prev_log_index)
+        if request.prev_log_index <= state.log.last_index:
+            state.log.delete_from(request.prev_log_index)
+        return reply"""
+    source = read_source(PROJECT / EXERCISES[name].path)
+    assert ours in source
+    copy_for(name).write_text(source.replace(ours, theirs), encoding="utf-8")
+    passed, said = checked(name)
+    assert passed, said
