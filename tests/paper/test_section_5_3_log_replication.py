@@ -122,6 +122,37 @@ def test_a_follower_refuses_entries_unless_it_has_the_one_before_them(prev, allo
     assert terms_of(n2.log) in allowed
 
 
+@pytest.mark.rule("F2.AppendEntries.2")
+@pytest.mark.parametrize("commit_index", [0, 3])
+@pytest.mark.parametrize("sent", [(), (3,)], ids=["a heartbeat", "an entry"])
+def test_a_follower_that_rejects_a_request_keeps_the_entries_before_the_conflict(sent, commit_index):
+    """F2.AppendEntries.2: The request shows that entry 4 conflicts. It says nothing about the entries before it."""
+    n2 = server(1, 1, 1, 1, 1, id="n2", current_term=3, commit_index=commit_index)
+    request = append_entries(*sent, term=3, prev=(4, 2))
+
+    reply = replication.handle_append_entries(n2, request)
+
+    assert not reply.success
+    assert terms_of(n2.log)[:3] == [1, 1, 1], "entries 1 to 3 may be committed, so n2 must keep them"
+
+
+@pytest.mark.rule("F2.AppendEntries.1")
+@pytest.mark.parametrize(
+    "sent, prev",
+    [((), (2, 2)), ((2,), (2, 2)), ((2,), (1, 1))],
+    ids=["in a heartbeat", "before the new entry", "at the new entry"],
+)
+def test_a_conflict_with_a_deposed_leader_deletes_nothing(sent, prev):
+    """F2.AppendEntries.1: A follower checks the term first. Only the current leader has all committed entries."""
+    n2 = server(1, 3, id="n2", current_term=3)
+    request = append_entries(*sent, term=2, prev=prev)
+
+    reply = replication.handle_append_entries(n2, request)
+
+    assert terms_of(n2.log) == [1, 3], "entry 2 may be committed, so a request of an old term must not delete it"
+    assert not reply.success
+
+
 # Paragraphs 7 and 8: the followers' logs become like the leader's
 
 
