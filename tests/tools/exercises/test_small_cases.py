@@ -75,6 +75,11 @@ def test_a_vote_that_is_not_granted_again_gets_a_hint_about_equal_ids(tmp_path):
     assert "compare ids with `==`, not `is`" in " ".join(said.split())
 
 
+def test_a_candidate_that_fills_next_index_is_told_to_set_its_role_first(tmp_path):
+    text = SOLVED.replace("me.role = LEADER", 'me.next_index["n2"] = 1')
+    assert "set me.role first" in " ".join(wrong_case_in(text, tmp_path, "become_leader").split())
+
+
 def test_a_function_may_rely_on_what_the_learners_own_election_has_left(tmp_path):
     notes = "me.role = LEADER; me.votes = set(); FIRST[me] = me.log.last_index + 1"
     text = SOLVED.replace("me.role = LEADER", notes) + "FIRST = {}\n"

@@ -90,9 +90,7 @@ class Functions:
         if me.role is Role.LEADER:
             raise Mistake(f"{me.id} already leads term {me.current_term}, but becomes leader again")
         before = picture(me)
-        me.is_taking_office = True
         become_leader(me)
-        me.is_taking_office = False
         wrong = wrong_change("become_leader", before, picture(me))
         self.refuse("become_leader", wrong or wrong_index(me, {}) or wrong_role(me) or _wrong_guess(me))
 

@@ -102,9 +102,6 @@ class Log:
 class Server:
     """One server: the State box of Fig. 2, its id and role, the other servers, and a candidate's votes."""
 
-    # While become_leader runs. It may fill next_index and match_index before it sets the role.
-    is_taking_office = False
-
     def __init__(self, state: State) -> None:
         self._state = state
         self.votes: set[str] = set()
@@ -121,8 +118,9 @@ class Server:
     def __getattr__(self, name: str) -> Any:
         if name not in SHARED:
             raise AttributeError(f"`me` has no {name}; it has {', '.join(sorted([*SHARED, *OWN]))}")
-        if name in OF_LEADERS and not (self.role is LEADER or self.is_taking_office or getattr(self._state, name)):
-            raise AttributeError(f"{self.id} is a {self.role.value}: only leaders have {name}")
+        if name in OF_LEADERS and self.role is not LEADER and not getattr(self._state, name):
+            hint = " (in become_leader, set me.role first)" if self.role is CANDIDATE else ""
+            raise AttributeError(f"{self.id} is a {self.role.value}: only leaders have {name}{hint}")
         return getattr(self._state, name)
 
     def __setattr__(self, name: str, value: Any) -> None:
@@ -131,7 +129,7 @@ class Server:
             if not isinstance(value, kind):
                 raise TypeError(f"me.{name} must be {words}, not {value!r}")
             setattr(self._state, name, value)
-        elif name in ("_state", "votes", "log", "is_taking_office"):
+        elif name in ("_state", "votes", "log"):
             super().__setattr__(name, value)
         else:
             raise AttributeError(f"`me` has no {name} to set; you need only {', '.join(sorted(SHARED))}, log and votes")

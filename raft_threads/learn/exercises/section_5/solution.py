@@ -120,6 +120,7 @@ def become_leader(me: Server) -> None:
     """Become leader: set me.role, me.next_index and me.match_index (F2.State.6, F2.State.7).
 
     A new leader guesses that all logs match its own, but does not know yet that any entry is replicated.
+    Only a leader has the two dictionaries, so set me.role before you read them or add to them.
     """
     me.role = LEADER
     me.next_index = {peer: me.log.last_index + 1 for peer in me.peers}
