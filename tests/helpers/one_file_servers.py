@@ -73,6 +73,12 @@ WRONG = {
         "            with self.changed:\n                self.save()\n            return reply",
     ),
     "check, unlock, act": ("T2", FIRST, "return False\n", "return False\n        with self.changed:\n"),
+    "a request made under a second lock": (
+        "T2",
+        FIRST,
+        "    request = election.vote",
+        "with self.changed:\n                request = election.vote",
+    ),
     "lock held over an RPC": (
         "T3",
         FIRST,

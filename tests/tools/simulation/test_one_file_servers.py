@@ -55,6 +55,28 @@ def test_a_report_names_the_line_or_thread_to_fix(name, monkeypatch):
     assert words in " ".join(" ".join(report.lines()).split())
 
 
+BY_HAND = "RequestVote(self.state.current_term, self.state.id, self.state.log.last_index, self.state.log.last_term)"
+
+
+@pytest.mark.parametrize("edit", [(), ("election.vote_request(self.state)", BY_HAND)], ids=["by our rule", "by hand"])
+def test_a_wrong_vote_is_traced_to_the_thread_that_made_its_request_under_a_second_lock(edit):
+    wrong = program(*WRONG["a request made under a second lock"][1:], *edit)
+    report = next(report for seed in range(32) if (report := report_on(wrong, seed)).caption)
+    candidate, _, thread = report.picture.lanes[0].partition("/")
+    assert f"votes for {candidate}" in report.caption and thread.startswith("ask_for_votes")
+    assert report.rules == ["T2"] and "sees a candidate" in "\n".join(report.lines())
+
+
+def test_a_mistake_that_no_collision_has_caused_shows_only_the_thread_that_made_it():
+    """It comes late, so some correct threads have been held back by then."""
+    restarts = "self.timer_restarted = True\n"
+    forgets = f"{restarts}                if self.state.current_term > 2: self.state.voted_for = None\n"
+    for seed in range(6):
+        report = report_on(program(FIRST, restarts, forgets), seed)
+        assert ["/answer" in lane for lane in report.picture.lanes] == [True], f"seed {seed}"
+        assert list(report.rules) == ["F2.State.2"], f"seed {seed}"
+
+
 def test_each_seed_that_loses_a_follower_finds_a_former_leader_whose_timer_has_stopped():
     words, *server = NAMED["a former leader whose timer waits for a heartbeat"]
     assert [words in report_on(program(*server), seed).caption for seed in (0, 5)] == [True, True]

@@ -104,6 +104,12 @@ def takes_of(thread: ServerThread) -> list[int]:
     return [at for at in steps_of(thread) if thread.process.steps[at].kind == kind.TAKE]
 
 
+def has_started_over(thread: ServerThread, since: int) -> bool:
+    """Return whether a thread has gone round a loop from position `since` on: it took a lock twice in one line."""
+    places = [thread.process.steps[at].lines for at in takes_of(thread) if at >= since]
+    return len(set(places)) < len(places)
+
+
 def section(steps: Sequence[Step], position: int) -> list[int]:
     """Return the positions of one thread's steps around `position`, from taking the lock to releasing it."""
     thread, is_locked = steps[position].thread, bool(steps[position].locks)
@@ -142,10 +148,10 @@ class Collision(NamedTuple):
     gap: dict[str, int]
 
 
-def find_collision(thread: ServerThread, since: int) -> Optional[Collision]:
-    """Return the change that best explains why `thread` acted on something outdated, from position `since` on."""
+def find_collision(thread: ServerThread, since: int, until: Optional[int] = None) -> Optional[Collision]:
+    """Return the change that best explains why `thread` acted on something outdated, from `since` to `until`."""
     steps = thread.process.steps
-    own = [at for at in steps_of(thread) if at >= since]
+    own = [at for at in steps_of(thread) if at >= since and (until is None or at <= until)]
     reads = [at for at in _of_kind(steps, own, kind.READ) if steps[at].lines]
     if not reads:
         return None
@@ -247,12 +253,15 @@ def _their_steps_to_show(steps: Sequence[Step], change: int, theirs: list[int]) 
     return shown + unlocked[-1:]
 
 
-def collision(thread: ServerThread, mistake: Mistake, since: Optional[int] = None) -> Optional[Mistake]:
+def collision(
+    thread: ServerThread, mistake: Mistake, since: Optional[int] = None, until: Optional[int] = None
+) -> Optional[Mistake]:
     """Return `mistake` with the thread that changed the state after `thread` had read it, or None if there is none.
 
-    Look at the steps from position `since` on, or else at the last two times that `thread` held the lock.
+    Look at the steps from position `since` on, or else at the last two times that `thread` held the lock. Leave
+    out those after position `until`.
     """
-    found = find_collision(thread, [0, 0, *takes_of(thread)][-2] if since is None else since)
+    found = find_collision(thread, [0, 0, *takes_of(thread)][-2] if since is None else since, until)
     if found is None:
         return None
     steps = thread.process.steps
@@ -261,6 +270,21 @@ def collision(thread: ServerThread, mistake: Mistake, since: Optional[int] = Non
     else:
         why = "Its thread woke up for another change, and did not check again."
     return Mistake(f"{mistake.sentence} {why}", list(steps_that_matter(steps, found)), [rule_for(steps, found)])
+
+
+def unchecked_request(thread: ServerThread, mistake: Mistake) -> Optional[Mistake]:
+    """Return `mistake` with a change of role or term between `thread`'s last check and its request; or else None."""
+    steps, own = thread.process.steps, steps_of(thread)
+    # Under the lock, all that it reads along with the role is part of the check.
+    starts = [at for at in own if steps[at].kind == kind.TAKE or not steps[at].locks]
+    check = max((at for at in starts if at < thread.read_role_at), default=thread.began)
+    # A thread that calls a peer may have put anything that it has read into its request.
+    uses = (kind.REQUEST, kind.READ) if thread.calling else (kind.REQUEST,)
+    made = max(_of_kind(steps, own, *uses), default=check)
+    found = find_collision(thread, check, made)
+    if found is None or steps[found.change].field not in OF_THE_TERM:
+        return None
+    return collision(thread, mistake, check, made)
 
 
 def _between(read: Step, act: Step) -> str:

@@ -105,6 +105,8 @@ class ServerThread:
     calls_acquire: bool = False
     # Whether a notification has ended its last wait, and we see no loop around that wait.
     woke_without_a_loop: bool = False
+    # How many steps its server had taken when it last read the role. Under the lock, not every read is a step.
+    read_role_at: int = 0
 
     def is_guarded(self) -> bool:
         """Return whether it holds the lock that guards the state."""

@@ -37,6 +37,8 @@ def watched(field: str) -> Any:
         thread = world.threads.get(world.scheduler.current)
         if thread and field not in thread.has_read and not world.looking_for and is_watched(state):
             world.read(field, state.__dict__)
+        if field == "role" and thread and is_watched(state):
+            thread.read_role_at = len(thread.process.steps)
         if field == "current_term" and sys._getframe(1).f_code.co_name in MAKE_REQUESTS and is_watched(state):
             world.note(kind.REQUEST, "makes a new request")
         return state.__dict__[field]

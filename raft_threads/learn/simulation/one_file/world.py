@@ -129,16 +129,31 @@ class World:
         self.scheduler.fail(Found(mistake))
 
     def blame(self, mistake: Mistake, since: Optional[int] = None, culprit: Optional[ServerThread] = None) -> NoReturn:
-        """End the run with a mistake of `culprit` or the running thread, or of the last one that we held back."""
+        """End the run with a mistake of `culprit` or the running thread, or of the one whose request it handles.
+
+        Correct threads collide all the time, and then check again. So a collision elsewhere explains nothing.
+        """
         culprit = culprit or self.me
         explained = explain.collision(culprit, mistake, since)
-        for thread, position in sorted(self.held_back, key=lambda each: each[0] is not culprit):
-            if since is None or thread is culprit:  # what `put` returns is its own doing
+        for thread, position in self.held_back:
+            if thread is culprit and not explain.has_started_over(thread, position):
                 explained = explained or explain.collision(thread, mistake, position)
+        for sender in self._possible_senders(culprit):
+            explained = explained or explain.unchecked_request(sender, mistake)
         if explained is None and (suspicion := self.suspicions.get("race") or self.suspicions.get("unlocked")):
             race = suspicion[1]
             explained = race._replace(sentence=f"{mistake.sentence} Before that, {race.sentence}")
         self.fail(explained or self._after_an_early_reply(mistake) or explain.alone(culprit, mistake))
+
+    def _possible_senders(self, receiver: ServerThread) -> list[ServerThread]:
+        """Return the threads that can have made the request that `receiver` handles, if it handles one.
+
+        They wait for its server's reply, or else for no reply, because they may have handed the request to another.
+        """
+        caller = self.running.get(receiver.caller)
+        if caller is None:
+            return []
+        return [thread for peer in (receiver.process.name, "") for thread in caller.threads if thread.calling == peer]
 
     def _after_an_early_reply(self, mistake: Mistake) -> Optional[Mistake]:
         """Return `mistake` with its cause, if a leader counts on a server that has replied too early and crashed."""
