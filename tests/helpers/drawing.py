@@ -7,6 +7,7 @@ functions (`stepping.py`).
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from itertools import combinations
 from typing import Optional
 
 from raft_threads.configuration import Configuration, Member, Members, format_configuration
@@ -141,6 +142,36 @@ def members(*servers: str) -> Members:
 def joint(old: Iterable[str], new: Iterable[str]) -> Configuration:
     """Return C_old,new."""
     return Configuration(members(*old), members(*new))
+
+
+def subsets_of(*servers: str) -> list[tuple[str, ...]]:
+    """Return all sets that some of `servers` make, the smallest first."""
+    return [subset for size in range(len(servers) + 1) for subset in combinations(servers, size)]
+
+
+def are_most_of_each(servers: Iterable[str], configuration: Configuration) -> bool:
+    """Return whether `servers` are a majority; in C_old,new, of both sets. `is_majority` may be a learner's."""
+    agreeing = set(servers)
+    return all(len(each & agreeing) > len(each - agreeing) for each in configuration.sets)
+
+
+PLAIN_CONFIGURATIONS = [Configuration.of(servers) for servers in (THREE, FIVE[:4], FIVE)]
+# The cluster grows, shrinks, replaces two followers, or replaces n1 too.
+JOINT_CONFIGURATIONS = [
+    joint(THREE, FIVE[:4]),
+    joint(THREE, FIVE),
+    joint(FIVE[:4], THREE),
+    joint(FIVE, THREE),
+    joint(THREE, ("n1", "n4", "n5")),
+    joint(THREE, ("n3", "n4", "n5")),
+]
+CONFIGURATIONS_WITHOUT_N1 = [Configuration.of(servers) for servers in (FIVE[1:4], FIVE[1:])]
+
+
+def count_in(servers: Iterable[str], configuration: Configuration) -> str:
+    """Return words for a failed test, like `2 of (n1 n2 n3) and 1 of (n1 n4 n5)`."""
+    agreeing = set(servers)
+    return " and ".join(f"{len(each & agreeing)} of ({' '.join(sorted(each))})" for each in configuration.sets)
 
 
 def configuration_entry(index: int, term: int, configuration: Configuration) -> LogEntry:

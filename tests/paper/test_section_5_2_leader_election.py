@@ -1,7 +1,7 @@
 """§5.2, paragraph by paragraph: how an election begins, and the three ways in which it ends."""
 
 import pytest
-from drawing import FIVE, append_entries, candidate, leader, request_vote, server
+from drawing import FIVE, THREE, append_entries, candidate, leader, request_vote, server, subsets_of
 
 from raft_threads import election, replication
 from raft_threads.messages import AppendEntriesReply, RequestVote, RequestVoteReply
@@ -103,6 +103,19 @@ def test_a_candidate_wins_with_the_votes_of_a_majority_of_the_full_cluster(serve
     election.become_leader_if_elected(n1)
 
     assert (n1.role is Role.LEADER) == wins
+
+
+@pytest.mark.rule("F2.Candidates.2")
+def test_every_majority_elects_a_candidate_and_no_other_set_of_voters_does():
+    """F2.Candidates.2: It does not matter which servers vote. Those that have not answered are servers, too."""
+    for servers in (THREE, FOUR, FIVE):
+        for voters in subsets_of(*servers[1:]):
+            n1 = candidate(1, servers=servers, current_term=2, votes=dict.fromkeys(voters, True))
+
+            election.become_leader_if_elected(n1)
+
+            why = f"of {len(servers)} servers, n1 has its own vote and those of {voters}"
+            assert (n1.role is Role.LEADER) == (1 + len(voters) > len(servers) / 2), why
 
 
 @pytest.mark.rule("F2.Candidates.2")

@@ -1,7 +1,7 @@
 """§5.3, paragraph 4: when an entry is committed, how followers learn of it, and which entries a server applies."""
 
 import pytest
-from drawing import FIVE, THREE, append_entries, leader, log_of, server
+from drawing import FIVE, THREE, append_entries, leader, log_of, server, subsets_of
 
 from raft_threads import replication
 from raft_threads.messages import AppendEntriesReply
@@ -19,6 +19,20 @@ def test_an_entry_is_committed_once_a_majority_stores_it(followers, commit_index
     replication.advance_commit_index(n1)
 
     assert n1.commit_index == commit_index
+
+
+@pytest.mark.rule("F2.Leaders.4")
+def test_every_majority_commits_an_entry_and_no_other_set_of_servers_does():
+    """F2.Leaders.4: It does not matter which servers store the entry. Two of four are not a majority."""
+    for servers in (THREE, FIVE[:4], FIVE):
+        for storing in subsets_of(*servers):
+            n1 = leader(1, servers=servers, match_index={each: int(each in storing) for each in servers})
+            n1.log.saved_index = n1.match_index["n1"]
+
+            replication.advance_commit_index(n1)
+
+            why = f"of {len(servers)} servers, {storing} store entry 1"
+            assert n1.commit_index == (1 if len(storing) > len(servers) / 2 else 0), why
 
 
 @pytest.mark.rule("F2.Leaders.4")

@@ -1,5 +1,7 @@
 """§5.3, in the order of its text: the leader appends and sends; the follower checks, deletes conflicts, and appends."""
 
+from itertools import combinations_with_replacement, product
+
 import pytest
 from drawing import append_entries, entries_of, leader, server, terms_of
 
@@ -134,6 +136,40 @@ def test_a_follower_that_rejects_a_request_keeps_the_entries_before_the_conflict
 
     assert not reply.success
     assert terms_of(n2.log)[:3] == [1, 1, 1], "entries 1 to 3 may be committed, so n2 must keep them"
+
+
+def requests_that_do_not_fit():
+    """Yield each small log, with each commit_index, and each request of a current leader that it must reject."""
+    logs = [log for length in range(1, 5) for log in combinations_with_replacement((1, 2, 3), length)]
+    for ours, leaders in product(logs, logs):
+        # A term has one leader, so the same entries come before that term in both logs.
+        can_coexist = all(ours[: ours.index(term)] == leaders[: leaders.index(term)] for term in {*ours} & {*leaders})
+        if not can_coexist or leaders[-1] < ours[-1]:
+            continue
+        common = sum(our_term == term for our_term, term in zip(ours, leaders))
+        for index in range(common + 1, len(leaders) + 1):
+            term, prev, rest = leaders[-1], (index, leaders[index - 1]), leaders[index:]
+            for commit_index, leader_commit, sent in product(range(common + 1), range(len(leaders) + 1), {(), rest}):
+                yield ours, commit_index, append_entries(*sent, term=term, prev=prev, leader_commit=leader_commit)
+
+
+@pytest.mark.rule("F2.AppendEntries.2")
+def test_no_rejection_deletes_an_entry_before_prev_log_index():
+    """F2.AppendEntries.2: A log may only be too short. Its entries may be committed before the follower knows it."""
+    for terms, commit_index, request in requests_that_do_not_fit():
+        n2 = server(*terms, id="n2", current_term=request.term, commit_index=commit_index)
+        # Terms never decrease along a log, so an entry that is newer than prev_log_term can't be the leader's.
+        kept = [term for term in terms[: request.prev_log_index - 1] if term <= request.prev_log_term]
+
+        reply = replication.handle_append_entries(n2, request)
+
+        why = (
+            f"with the log {list(terms)} and commit_index {commit_index}, n2 must reject prev_log_index "
+            f"{request.prev_log_index} of term {request.prev_log_term} with leader_commit {request.leader_commit}, and "
+            f"keep {kept}, which may be committed"
+        )
+        assert not reply.success, why
+        assert terms_of(n2.log)[: len(kept)] == kept, why
 
 
 @pytest.mark.rule("F2.AppendEntries.1")

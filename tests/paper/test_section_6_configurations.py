@@ -1,9 +1,7 @@
 """§6: what a configuration decides, which one a server uses, and how it is written in the log."""
 
-from itertools import chain, combinations
-
 import pytest
-from drawing import FIVE, THREE, configuration_entry, configured, joint, server
+from drawing import FIVE, THREE, configuration_entry, configured, joint, server, subsets_of
 
 from raft_threads.configuration import Configuration, Member, format_configuration, parse_configuration
 from raft_threads.entry_format import BadLine
@@ -11,11 +9,6 @@ from raft_threads.log import CONFIGURATION, LogEntry
 
 NEW = ("n3", "n4", "n5")
 C_OLD, C_OLD_NEW, C_NEW, BLANK = Configuration.of(THREE), joint(THREE, NEW), Configuration.of(NEW), Configuration()
-
-
-def subsets_of(*servers):
-    """Return all sets that some of `servers` make."""
-    return list(chain.from_iterable(combinations(servers, size) for size in range(len(servers) + 1)))
 
 
 # The third point of joint consensus: agreement requires separate majorities from both configurations

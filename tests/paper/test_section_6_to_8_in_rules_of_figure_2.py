@@ -6,16 +6,18 @@ So each test asserts one thing, which `learn/rules/optional_parts.py` puts into 
 
 import pytest
 from drawing import (
-    THREE,
+    JOINT_CONFIGURATIONS,
+    are_most_of_each,
     catching_up,
     configured,
+    count_in,
     entries_of,
-    joint,
     leader,
     log_of,
     receiving,
     server,
     snapshot_up_to,
+    subsets_of,
     terms_of,
 )
 
@@ -23,8 +25,6 @@ from raft_threads import election, replication
 from raft_threads.log import SESSION_COMMAND
 from raft_threads.messages import InstallSnapshotReply
 from raft_threads.state import Role
-
-C_OLD_NEW = joint(THREE, ("n3", "n4", "n5"))
 
 # §6
 
@@ -38,25 +38,30 @@ def test_a_newer_term_ends_the_catching_up():
     assert n1.catch_up is None
 
 
-@pytest.mark.parametrize("voters, role", [(THREE, Role.CANDIDATE), (("n1", "n3", "n4"), Role.LEADER)])
-def test_a_candidate_needs_both_majorities(voters, role):
-    """§6: n1, n2 and n3 are three of five servers, but only one of C_new."""
-    n1 = configured(C_OLD_NEW)
-    n1.role, n1.votes = Role.CANDIDATE, dict.fromkeys(voters, True)
+def test_a_candidate_needs_both_majorities():
+    """§6: For example, n1, n2 and n3 are three of five servers, but only one of a C_new of n3, n4 and n5."""
+    for configuration in JOINT_CONFIGURATIONS:
+        for others in subsets_of(*configuration.servers[1:]):
+            n1, voters = configured(configuration), ("n1", *others)
+            n1.role, n1.votes = Role.CANDIDATE, dict.fromkeys(voters, True)
 
-    election.become_leader_if_elected(n1)
+            election.become_leader_if_elected(n1)
 
-    assert n1.role is role
+            why = f"{voters} have voted for n1: {count_in(voters, configuration)}"
+            assert n1.role is (Role.LEADER if are_most_of_each(voters, configuration) else Role.CANDIDATE), why
 
 
-@pytest.mark.parametrize("storing, commit_index", [(THREE, 0), (("n1", "n3", "n4"), 1)])
-def test_a_commit_needs_both_majorities(storing, commit_index):
-    """§6: n1, n2 and n3 are three of five servers, but only one of C_new."""
-    n1 = leader(current_term=1, latest=C_OLD_NEW, match_index=dict.fromkeys(storing, 1))
+def test_a_commit_needs_both_majorities():
+    """§6: For example, n1, n2 and n3 are three of five servers, but only one of a C_new of n3, n4 and n5."""
+    for configuration in JOINT_CONFIGURATIONS:
+        for storing in subsets_of(*configuration.servers):
+            n1 = leader(current_term=1, latest=configuration, match_index=dict.fromkeys(storing, 1))
+            n1.log.saved_index = n1.match_index["n1"]
 
-    replication.advance_commit_index(n1)
+            replication.advance_commit_index(n1)
 
-    assert n1.commit_index == commit_index
+            why = f"{storing} store entry 1: {count_in(storing, configuration)}"
+            assert n1.commit_index == (1 if are_most_of_each(storing, configuration) else 0), why
 
 
 # §7

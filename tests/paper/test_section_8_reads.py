@@ -1,7 +1,21 @@
 """§8, its last paragraph: read-only operations without writing to the log, which must not return stale data."""
 
 import pytest
-from drawing import FIVE, THREE, append_entries, candidate, joint, leader, server
+from drawing import (
+    CONFIGURATIONS_WITHOUT_N1,
+    FIVE,
+    JOINT_CONFIGURATIONS,
+    PLAIN_CONFIGURATIONS,
+    THREE,
+    append_entries,
+    are_most_of_each,
+    candidate,
+    count_in,
+    joint,
+    leader,
+    server,
+    subsets_of,
+)
 
 from raft_threads import election, reads, replication
 from raft_threads.configuration import Configuration
@@ -186,3 +200,18 @@ def test_the_configuration_in_force_confirms_leadership(configuration, last):
 
     n1.reads.answered[last] = 1
     assert reads.leadership_is_confirmed(n1, read_round=1)
+
+
+@pytest.mark.rule("S8.8")
+def test_every_majority_confirms_leadership_and_no_other_set_of_servers_does():
+    """S8.8: Half is not enough, and C_old,new needs both majorities. Otherwise the rest may have a newer leader."""
+    for configuration in PLAIN_CONFIGURATIONS + JOINT_CONFIGURATIONS + CONFIGURATIONS_WITHOUT_N1:
+        n1 = leader(1, latest=configuration)
+        for answering in subsets_of(*n1.peers):
+            n1.reads.newest, n1.reads.answered = 1, dict.fromkeys(answering, 1)
+
+            confirmed = reads.leadership_is_confirmed(n1, read_round=1)
+
+            agreeing = ("n1", *answering)
+            why = f"{agreeing} take n1 for the leader: {count_in(agreeing, configuration)}"
+            assert confirmed == are_most_of_each(agreeing, configuration), why

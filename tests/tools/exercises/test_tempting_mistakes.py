@@ -31,6 +31,15 @@ MISTAKES = {
         "        state.log.delete_from(request.prev_log_index + 1)",
         "must not delete entries that n2 has acknowledged",
     ),
+    "a rejection shortens a log that is only too short": (
+        "F2.AppendEntries.1",
+        "return refusal_with_conflict(state, request.prev_log_index)",
+        "reply, log = refusal_with_conflict(state, request.prev_log_index), state.log\n"
+        "        if log.last_index > state.commit_index and log.last_term != request.prev_log_term:\n"
+        "            log.delete_from(min(request.prev_log_index, log.last_index))\n"
+        "        return reply",
+        "with the log [1] and commit_index 0, n2 must reject prev_log_index 2 of term 2",
+    ),
     "the longer log wins": (
         "F2.RequestVote.2.2",
         "(last_log_term, last_log_index) >= (log.last_term, log.last_index)",
@@ -68,6 +77,18 @@ MISTAKES = {
         " and state.configuration.is_majority(answered | {state.id})",
         "",
         "may be deposed, and its data stale",
+    ),
+    "pool both configurations for a read": (
+        "S8.8",
+        "state.configuration.is_majority(answered | {state.id})",
+        "2 * len({*answered, state.id} & {*state.configuration.servers}) > len(state.configuration.servers)",
+        "1 of (n1 n2 n3) and 3 of (n1 n2 n3 n4 n5)",
+    ),
+    "half confirms a read": (
+        "S8.8",
+        "state.configuration.is_majority(answered | {state.id})",
+        "all(len({*answered, state.id} & ids) >= (len(ids) + 1) // 2 for ids in state.configuration.sets)",
+        "2 of (n1 n2 n3 n4)",
     ),
 }
 

@@ -81,11 +81,14 @@ def test_at_a_breakpoint_check_ends_at_once_with_a_command_that_gives_a_prompt(t
 @pytest.mark.soak
 @pytest.mark.usefixtures("say")
 @pytest.mark.parametrize("name", ["F2.AppendEntries.1", "replication"])
-def test_a_follower_may_delete_a_conflict_while_it_rejects(name: str) -> None:
+@pytest.mark.parametrize(
+    "conflicts", ["request.prev_log_index <= state.log.last_index", "state.log.last_term > request.prev_log_term"]
+)
+def test_a_follower_may_delete_a_conflict_while_it_rejects(name: str, conflicts: str) -> None:
     ours = "return refusal_with_conflict(state, request.prev_log_index)"
-    theirs = """reply = refusal_with_conflict(state, request.prev_log_index)
-        if request.prev_log_index <= state.log.last_index:
-            state.log.delete_from(request.prev_log_index)
+    theirs = f"""reply = refusal_with_conflict(state, request.prev_log_index)
+        if {conflicts}:
+            state.log.delete_from(min(request.prev_log_index, state.log.last_index))
         return reply"""
     source = read_source(PROJECT / EXERCISES[name].path)
     assert ours in source

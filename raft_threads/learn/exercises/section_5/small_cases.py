@@ -175,8 +175,11 @@ def append_requests() -> Iterator[Case]:
     deposed: dict[tuple[Terms, AppendEntries], None] = {}
     for log, leaders_log, common in _logs_and_leaders():
         for previous, last in _parts_of(leaders_log):
+            commits = [(0, len(leaders_log)), (common, 0)]
+            if previous > common:  # what a rejection deletes may depend on either
+                commits += product(range(common + 1), range(len(leaders_log) + 1))
             if leaders_log[-1] >= term_at(log, len(log)):
-                for ours, leaders in ((0, len(leaders_log)), (common, 0)):
+                for ours, leaders in commits:
                     current[log, ours, _append_entries(leaders_log, previous, last, leaders, "n2")] = None
             if len(log) + len(leaders_log) <= 3:
                 deposed[log, _append_entries(leaders_log, previous, last, 0, "n2")] = None
