@@ -233,11 +233,20 @@ class Bridge:
             state = State(**{**fields, **empty})
             self.functions.run("restart", me_of(state), saved)
             return state
-        others = [("current_term", fields["current_term"] + 1), ("voted_for", "another server")]
+        return State(**{**fields, **{name: empty[name] for name in self._not_saved(fields)}})
+
+    def _not_saved(self, fields: dict[str, Any]) -> set[str]:
+        """Return the fields that can change without a change in the dict of `to_save`.
+
+        That function may assert that its server is sane. So vote for a real server, and leave room between the terms.
+        """
+        log = Log([LogEntry(each.index, 2 * each.index) for each in fields["log"].all_entries()], fields["log"].start)
+        fields = {**fields, "log": log, "current_term": log.last_term + 1}
+        candidates = (server for server in State(**fields).configuration.servers if server != fields["voted_for"])
+        others = [("current_term", fields["current_term"] + 1), ("voted_for", next(candidates, None))]
         others += [("log", with_another_entry(log, index)) for index in (1, log.last_index) if log.last_index]
-        text = repr(saved)
-        lost = {name for name, other in others if repr(self._saved({**fields, name: other})) == text}
-        return State(**{**fields, **{name: empty[name] for name in lost}})
+        text = repr(self._saved(fields))
+        return {name for name, other in others if repr(self._saved({**fields, name: other})) == text}
 
     def _saved(self, fields: dict[str, Any]) -> Any:
         saved = self.functions.run("to_save", Server(State(**fields)))

@@ -27,7 +27,12 @@ from raft_threads.learn.exercises.section_5.optional_parts import parts_missing_
 from raft_threads.learn.exercises.section_5.raft_file import RaftFile, Stage, stages
 from raft_threads.learn.exercises.section_5.schedules import QUIET
 from raft_threads.learn.exercises.section_5.search import Attempt, Trouble, first_trouble, function_to_blame
-from raft_threads.learn.exercises.section_5.try_cases import WrongCase, first_wrong_case
+from raft_threads.learn.exercises.section_5.try_cases import (
+    WrongCase,
+    fails_with,
+    first_wrong_case,
+    first_wrong_function,
+)
 from raft_threads.learn.rules.optional_parts import leaves_out
 from raft_threads.server.events.deliveries import Delivery
 from raft_threads.server.events.events import PeerLostEntries, Stopped
@@ -67,6 +72,8 @@ def check(directory: Path, out: TextIO) -> bool:
     with functions.watchdog.on_duty(), bridge.in_place():
         functions.use(names)
         found = _first_mistake(bridge, names, at_random=is_at_end_of_stage) if names else None
+        if found is not None:
+            found = _prefer_a_wrong_function(found, functions, new)
         wrong = whole if found is None else stage_of(found, functions, new)
         out.writelines(f"{stage.title}: green\n" for stage in stages()[:wrong])
         if found is not None:
@@ -87,15 +94,44 @@ def check(directory: Path, out: TextIO) -> bool:
 
 
 def _first_mistake(bridge: Bridge, names: list[str], at_random: bool) -> Optional[tuple[Attempt, Trouble]]:
-    """Return a run that goes wrong, or else a single call. Random faults take longest, so they are optional.
+    """Return a run or a single call that goes wrong. Random faults take longest, so they are last, and optional.
 
     Leave `bridge` as it was in that run, so that the run can be played again.
     """
-    found = first_trouble(at_random)
+    found = first_trouble(at_random=False)
     if found is not None:
         return found
     bridge.repeats = False
-    return first_trouble(at_random=False, schedules=QUIET) or first_wrong_case(bridge.functions, names)
+    found = first_trouble(at_random=False, schedules=QUIET) or first_wrong_case(bridge.functions, names)
+    if found is not None:
+        return found
+    bridge.repeats = True
+    return first_trouble(at_random, schedules=())
+
+
+def _prefer_a_wrong_function(
+    found: tuple[Attempt, Trouble], functions: Functions, new: Sequence[Sequence[str]]
+) -> tuple[Attempt, Trouble]:
+    """Blame the first function that fails its own small cases, if one does. Return the run or the case that shows it.
+
+    A run alone can accuse a correct function, because ours in its place may happen to avoid that run.
+    """
+    attempt, trouble = found
+
+    def is_mended_by_our(name: str) -> bool:
+        return not fails_with(functions, functions.in_use - {name}, attempt)
+
+    suspects = [name for name in functions.file.written if name in functions.in_use]
+    if trouble.function in suspects and is_mended_by_our(trouble.function):
+        suspects = suspects[: suspects.index(trouble.function)]  # that one is wrong already, and may never return
+    case = first_wrong_function(functions, suspects)
+    if case is None:
+        return found
+    name = case[1].function
+    if is_mended_by_our(name):
+        return case if isinstance(trouble, WrongCase) else (attempt, trouble._replace(function=name))
+    # Another function is wrong, too. Tell of the earlier stage, or it would be called green.
+    return min(case, found, key=lambda each: stage_of(each, functions, new))
 
 
 def up_to(stage: int, names: Sequence[Sequence[str]]) -> list[str]:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import builtins
 import traceback
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from functools import partial
 from typing import Any, Callable, Optional, Union
 
@@ -85,6 +86,16 @@ class Functions:
         # The learner's functions call these two, and not we. Their callers must not get the blame for them.
         self.names["become_leader"] = partial(self._become_leader, self.names["become_leader"])
         self.names["is_up_to_date"] = partial(self._is_up_to_date, self.names["is_up_to_date"])
+
+    @contextmanager
+    def using(self, theirs: Iterable[str]) -> Iterator[None]:
+        """Use the learner's functions with these names as long as the context is open."""
+        before = self.in_use
+        self.use(theirs)
+        try:
+            yield
+        finally:
+            self.use(before)
 
     def _become_leader(self, become_leader: Callable[[Server], None], me: Server) -> None:
         if me.role is Role.LEADER:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import textwrap
-from collections.abc import Collection, Iterator, Mapping, Set
+from collections.abc import Collection, Iterator, Mapping, Sequence, Set
 from copy import copy
 from functools import partial
 from typing import Any, Callable, Optional
@@ -12,7 +12,7 @@ from raft_threads.learn.exercises.section_5 import demands, small_cases
 from raft_threads.learn.exercises.section_5.bridge import Bridge
 from raft_threads.learn.exercises.section_5.checked_calls import Functions, Mistake, me_of
 from raft_threads.learn.exercises.section_5.learner_api import OF_LEADERS
-from raft_threads.learn.exercises.section_5.search import Attempt, Trouble
+from raft_threads.learn.exercises.section_5.search import Attempt, Trouble, first_of
 from raft_threads.learn.exercises.section_5.small_cases import Box, Case, entries_of
 from raft_threads.log import Log, LogEntry
 from raft_threads.messages import RequestVote, RequestVoteReply
@@ -45,14 +45,36 @@ class WrongCase(Trouble):
 
 def first_wrong_case(functions: Functions, names: Collection[str]) -> Optional[tuple[Attempt, Trouble]]:
     """Return the smallest wrong case of the first of these functions that has one; None if none has."""
-    for name in (name for name in CASES if name in names):
-        for me, arguments in sorted(CASES[name](), key=_size_of):
-            play = partial(_try_case, functions, name, me, arguments)
-            trouble = play()
-            if trouble is not None:
-                story = f"No run went wrong. But a correct cluster can also make this call of {name}:"
-                return Attempt(story, play), trouble
+    return first_of(call for name in CASES if name in names for call in _calls_of(functions, name))
+
+
+def first_wrong_function(functions: Functions, suspects: Sequence[str]) -> Optional[tuple[Attempt, Trouble]]:
+    """Return the smallest case of the first suspect that is wrong by itself; None if none is. The trouble names it.
+
+    The case must fail among our functions, because the suspect may call a wrong one of the learner's. It must also fail
+    among the learner's, because the suspect may rely on what those do.
+    """
+    written = functions.in_use
+    for name in suspects:
+        with functions.using(["to_save", name] if name == "restart" else [name]):
+            for call in _calls_of(functions, "restart" if name == "to_save" else name):
+                trouble = call.play()
+                if trouble is not None and fails_with(functions, written, call):
+                    return call, trouble._replace(function=name)
     return None
+
+
+def fails_with(functions: Functions, theirs: Collection[str], attempt: Attempt) -> bool:
+    """Return whether an attempt goes wrong with these functions of the learner, and ours for all others."""
+    with functions.using(theirs):
+        return attempt.play() is not None
+
+
+def _calls_of(functions: Functions, name: str) -> Iterator[Attempt]:
+    """Yield the call of a function in each of its cases, the smallest first."""
+    story = f"A correct cluster can make this call of {name}:"
+    for me, arguments in sorted(CASES[name](), key=_size_of):
+        yield Attempt(story, partial(_try_case, functions, name, me, arguments))
 
 
 def _size_of(case: Case) -> tuple[int, int, int]:
