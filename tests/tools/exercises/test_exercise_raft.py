@@ -72,6 +72,10 @@ def test_a_learner_begins_with_16_empty_functions_that_name_their_rules(tmp_path
     assert named and named <= set(RULES)
 
 
+def test_the_file_says_that_the_entries_of_a_request_are_a_tuple() -> None:
+    assert "request.entries is a tuple" in blank()
+
+
 def test_a_file_that_is_there_already_stays_as_it_is(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     (tmp_path / "raft.py").write_text("mine", encoding="utf-8")
     assert command.main(["raft", str(tmp_path)]) == 2

@@ -80,6 +80,21 @@ def test_a_candidate_that_fills_next_index_is_told_to_set_its_role_first(tmp_pat
     assert "set me.role first" in " ".join(wrong_case_in(text, tmp_path, "become_leader").split())
 
 
+@pytest.mark.parametrize("before", ["", "me.role = LEADER; "])
+def test_a_leader_must_not_be_elected_twice(tmp_path, before):
+    text = SOLVED.replace("me.role is CANDIDATE and", "me.role is not FOLLOWER and")
+    text = text.replace("    become_leader(me)", f"    {before}become_leader(me)")
+    assert "but becomes leader again" in wrong_case_in(text, tmp_path, "request_vote_reply")
+
+
+@pytest.mark.parametrize(
+    "entry, advice", [("[-1]", "use me.log.last_index and me.log.last_term"), (".pop()", "this log is empty")]
+)
+def test_a_log_that_is_taken_for_a_list_says_what_is_wrong(tmp_path, entry, advice):
+    text = SOLVED.replace("(me.log.last_term,", f"(me.log{entry}.term,")
+    assert advice in " ".join(wrong_case_in(text, tmp_path, "is_up_to_date").split())
+
+
 def test_a_function_may_rely_on_what_the_learners_own_election_has_left(tmp_path):
     notes = "me.role = LEADER; me.votes = set(); FIRST[me] = me.log.last_index + 1"
     text = SOLVED.replace("me.role = LEADER", notes) + "FIRST = {}\n"

@@ -98,8 +98,10 @@ class Functions:
             self.use(before)
 
     def _become_leader(self, become_leader: Callable[[Server], None], me: Server) -> None:
-        if me.role is Role.LEADER:
+        # The role alone doesn't tell, because the caller may have just set it.
+        if me.role is Role.LEADER and vars(me).get("elected_in") == me.current_term:
             raise Mistake(f"{me.id} already leads term {me.current_term}, but becomes leader again")
+        vars(me)["elected_in"] = me.current_term
         before = picture(me)
         become_leader(me)
         wrong = wrong_change("become_leader", before, picture(me))

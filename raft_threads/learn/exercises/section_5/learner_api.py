@@ -75,7 +75,10 @@ class Log:
             return tuple(self.real.entries_between(first, end - 1))
         if index == 0:
             return BEFORE_THE_FIRST
-        if not 0 < index <= self.last_index:
+        if index < 0:
+            instead = "for the last entry, use me.log.last_index and me.log.last_term"
+            raise IndexError(f"there is no log[{index}]: the first index is 1; {instead}")
+        if index > self.last_index:
             ending = f"ends with entry {self.last_index}" if self.last_index else "is empty"
             raise IndexError(f"there is no log[{index}]: this log {ending}")
         return self.real.entry_at(index)
@@ -90,6 +93,19 @@ class Log:
     def append(self, entry: LogEntry) -> None:
         """Append an entry. Its index must be the next one."""
         self.real.append(entry)
+
+    def extend(self, entries: Iterable[LogEntry]) -> None:
+        """Append each of `entries`."""
+        for entry in entries:
+            self.append(entry)
+
+    def pop(self) -> LogEntry:
+        """Delete the last entry, and return it."""
+        if not self.last_index:
+            raise IndexError("there is no entry to pop: this log is empty")
+        entry = self[self.last_index]
+        del self[entry.index :]
+        return entry
 
     def _range(self, wanted: slice) -> tuple[int, int]:
         first = 1 if wanted.start is None else wanted.start

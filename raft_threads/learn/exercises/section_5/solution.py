@@ -15,7 +15,8 @@ me.peers, the others; me.role, which is FOLLOWER, CANDIDATE or LEADER; and me.vo
 for this candidate.
 
 me.log[7].term is the term of entry 7. me.log[7:] has the entries from 7 on, and del me.log[7:] deletes them.
-me.log.append(entry) appends one. me.log.last_index and me.log.last_term are 0 if the log is empty. me.log[0].term is 0.
+me.log.append(entry) appends one, me.log.extend(entries) several, and me.log.pop() deletes the last one. There is no
+me.log[-1]. me.log.last_index and me.log.last_term are 0 if the log is empty. me.log[0].term is 0.
 
 Requests and replies have the fields of Figure 2, such as request.prev_log_index and reply.success. Threads, timers,
 sockets and files are ours. They call your functions, one at a time on each server. A function that still has only
@@ -143,8 +144,8 @@ def append_entries(me: Server, request: AppendEntries) -> bool:
     """Store the leader's entries, and return whether our log now has them (F2.AppendEntries.1 to F2.AppendEntries.4).
 
     Reject an old term, and entries that don't fit our log at prev_log_index. Delete only what conflicts. The request
-    may be late, or arrive twice. Each of request.entries has an index and a term. Step 5 of the figure is
-    follow_commit_index, in stage 3.
+    may be late, or arrive twice. request.entries is a tuple, and each entry has an index and a term. Step 5 of the
+    figure is follow_commit_index, in stage 3.
     """
     if request.term < me.current_term:
         return False
