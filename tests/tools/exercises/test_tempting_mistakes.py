@@ -1,11 +1,17 @@
 """If a learner makes a mistake that a chapter calls tempting, the first failure explains it in Raft's terms."""
 
+import io
 import re
+import sys
 
 import pytest
 from scratch_copies import EXERCISES, WHOLE_CHECK, checked, copy_for
 
 from raft_threads.learn.exercises.exercise import PROJECT, read_source
+from raft_threads.learn.exercises.rule_or_module import run_tests
+from raft_threads.learn.exercises.rule_or_module.failed_case import differences
+from raft_threads.log import LogEntry
+from raft_threads.messages import RequestVoteReply
 
 # The exercise, a part of our answer, what the learner writes instead, and what the check must say.
 MISTAKES = {
@@ -66,6 +72,12 @@ MISTAKES = {
         "majorities that don't overlap",
     ),
     "pool both configurations": ("S6.4", "for ids in self.sets])", "for ids in [set(self.servers)]])", "two leaders"),
+    "a snapshot of the whole log": (
+        "S7.1",
+        "position_of(state.last_applied)",
+        "position_of(state.log.last_index)",
+        "assert SnapshotMetadata(last_included_index=7) == SnapshotMetadata(last_included_index=5)",
+    ),
     "read before the no-op": (
         "S8.6",
         "state.log.term_at(state.commit_index) == state.current_term",
@@ -121,3 +133,28 @@ def test_a_handler_that_recognizes_the_leader_too_late_is_red(tmp_path, monkeypa
     copy_for(name).write_text(answer, encoding="utf-8")
     is_green, said = checked(name)
     assert not is_green and "so the candidate must give up" in said and "F2.Candidates.3" in said
+
+
+def test_a_violated_property_is_told_in_a_whole_sentence(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(run_tests, "MOST_FAILURES", 1)
+    ours = read_source(PROJECT / EXERCISES["F2.Candidates.3"].path)
+    answer = ours.replace("state.leader_id = leader_id", "state.leader_id, state.voted_for = leader_id, None")
+    copy_for("F2.Candidates.3").write_text(answer, encoding="utf-8")
+    tests, out = ["tests/cluster/test_section_5_2_elections_on_servers.py"], io.StringIO()
+    run_tests.print_failures(run_tests.run(sys.executable, tmp_path / "copy", tests).failures, out)
+    said = " ".join(out.getvalue().split())
+    assert " InvariantViolation: One Vote per Term: " in said and "forgets its vote in the same term" in said
+
+
+@pytest.mark.parametrize(
+    "left, right, shown",
+    [
+        (RequestVoteReply(1, True), RequestVoteReply(2, True), "RequestVoteReply(term=1) == RequestVoteReply(term=2)"),
+        ([LogEntry(1, 1), LogEntry(2, 1)], [LogEntry(1, 1), LogEntry(2, 3)], "LogEntry(term=1) == LogEntry(term=3)"),
+        ([1, 2], [1, 3], ""),
+        (None, LogEntry(1, 1), ""),
+    ],
+)
+def test_of_two_records_only_the_fields_that_differ_are_shown(left, right, shown):
+    assert differences(left, right) == shown

@@ -18,11 +18,11 @@ from importlib import import_module
 from operator import attrgetter
 from pathlib import Path
 from types import FrameType, FunctionType, ModuleType
-from typing import Any, Callable
+from typing import Any, Callable, Optional
 
 from raft_threads import membership
 from raft_threads.learn.exercises.exercise import Exercise, functions_in, missing_in, read_source
-from raft_threads.learn.exercises.rule_or_module.failed_case import case_of
+from raft_threads.learn.exercises.rule_or_module.failed_case import case_of, differences
 from raft_threads.learn.exercises.rule_or_module.scratch_copy import exercise_in
 from raft_threads.learn.exercises.section_5.checked_calls import place_of
 from raft_threads.learn.exercises.section_5.watchdog import PATIENCE
@@ -106,6 +106,11 @@ class Results:
         if report.when == "call" and report.passed and self._called == report.nodeid:
             self._passed += 1
 
+    def pytest_assertrepr_compare(self, op: str, left: Any, right: Any) -> Optional[list[str]]:
+        """Show where two records differ. pytest would cut out the middle of each."""
+        text = differences(left, right) if op == "==" else ""
+        return [text] if text else None
+
     def pytest_exception_interact(self, node: Any, call: Any) -> None:
         """Note the line of the test that has failed, the learner's line if the error comes from there, and why.
 
@@ -115,6 +120,7 @@ class Results:
         in_test = [str(each.line) for each in frames if each.name.startswith("test_")]
         in_rule = [f"your line {each.lineno}: {each.line}" for each in frames if each.filename == self._learners_file]
         reason = call.excinfo.exconly(tryshort=True).partition("\n")[0]
+        reason = reason.removeprefix(f"{call.excinfo.type.__module__}.")
         if isinstance(call.excinfo.value, DoesNotReturn):
             reason = "your function does not return"
         lines = [*in_test[:1], *in_rule[-1:], reason, *self._failed_lines]

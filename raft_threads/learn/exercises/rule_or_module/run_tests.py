@@ -28,6 +28,7 @@ PATIENCE = 600  # seconds
 SEARCH_PATIENCE = 60
 MOST_FAILURES = 3
 LONGEST_LINE = 100
+MOST_LINES = 12  # enough for any sentence of ours; a learner's error may contain a whole log
 _AT_A_BREAKPOINT = "stopped at a breakpoint"
 
 
@@ -91,7 +92,8 @@ def print_failures(failures: dict[str, str], out: TextIO) -> None:
         out.write(f"      {test.rpartition('::')[2]}\n")
         why, _, case = reason.partition("\n\n")
         for text in why.splitlines():
-            out.write(f"         {textwrap.shorten(text, LONGEST_LINE, placeholder=' ...')}\n")
+            lines = textwrap.wrap(text, LONGEST_LINE, subsequent_indent="   ", max_lines=MOST_LINES, placeholder=" ...")
+            out.writelines(f"         {line}\n" for line in lines)
         if case:
             out.write(textwrap.indent(f"\n{case}\n", " " * 9))
             out.write("\n" if len(failures) > 1 else "")
