@@ -80,6 +80,12 @@ def test_a_candidate_that_fills_next_index_is_told_to_set_its_role_first(tmp_pat
     assert "set me.role first" in " ".join(wrong_case_in(text, tmp_path, "become_leader").split())
 
 
+def test_become_leader_gets_a_candidate_even_if_its_caller_has_set_the_role(tmp_path):
+    text = SOLVED.replace("me.role = LEADER", "assert me.role is CANDIDATE; me.role = LEADER")
+    text = text.replace("    become_leader(me)", "    me.role = LEADER; become_leader(me)")
+    assert not wrong_case_in(text, tmp_path, "request_vote_reply")
+
+
 @pytest.mark.parametrize("before", ["", "me.role = LEADER; "])
 def test_a_leader_must_not_be_elected_twice(tmp_path, before):
     text = SOLVED.replace("me.role is CANDIDATE and", "me.role is not FOLLOWER and")

@@ -1,6 +1,7 @@
 """A red `exercise raft` names the function that is wrong, however the learner has written the others."""
 
 import ast
+import re
 from pathlib import Path
 
 import pytest
@@ -45,7 +46,9 @@ def blames(say):
     "answer, mistake", [pair if pair in QUICK else pytest.param(*pair, marks=pytest.mark.soak) for pair in PAIRS]
 )
 def test_a_mistake_in_a_sound_answer_is_blamed_on_its_own_function(blames, answer, mistake):
-    blames(planted(ANSWERS[answer].read_text(encoding="utf-8"), mistake), MISTAKES[mistake][0])
+    function = MISTAKES[mistake][0]
+    said = blames(planted(ANSWERS[answer].read_text(encoding="utf-8"), mistake), function)
+    assert set(re.findall(r"(\w+) (?:lowers|changes|sets) me\.", said)) <= {function}
 
 
 def test_a_plain_way_to_back_up_is_not_blamed_for_a_follower_that_always_truncates(blames):
@@ -55,6 +58,21 @@ def test_a_plain_way_to_back_up_is_not_blamed_for_a_follower_that_always_truncat
 
 def test_a_to_save_that_asserts_a_sane_server_is_not_blamed_for_restart(blames):
     blames(ANSWERS["defensive"].read_text(encoding="utf-8").replace('saved["vote"]', "None"), "restart")
+
+
+def test_a_to_save_that_wraps_the_log_in_an_object_is_not_blamed_for_restart(blames):
+    text = SOLVED.replace("me.log}", "Disk(me.log)}").replace('saved["log"]', 'saved["log"].log')
+    text += "class Disk:\n    def __init__(self, log):\n        self.log = log\n"
+    blames(text.replace('saved["voted_for"]', "None"), "restart")
+
+
+def test_the_search_for_the_wrong_function_passes_over_prints_and_breakpoints(blames, monkeypatch):
+    """Otherwise a learner would have to continue through thousands of cases. The run fails in term 1."""
+    stops = []
+    monkeypatch.setattr("sys.breakpointhook", stops.append)
+    text = SOLVED.replace("    if term >", "    breakpoint(term); print(f'<{term}>')\n    if term >")
+    said = blames(planted(text, "next_index starts at 0"), "become_leader")
+    assert set(stops) == {1} and "<1>" in said and "<2>" not in said
 
 
 def test_the_case_is_shown_if_our_function_would_not_mend_the_run(blames):

@@ -245,8 +245,8 @@ class Bridge:
         candidates = (server for server in State(**fields).configuration.servers if server != fields["voted_for"])
         others = [("current_term", fields["current_term"] + 1), ("voted_for", next(candidates, None))]
         others += [("log", with_another_entry(log, index)) for index in (1, log.last_index) if log.last_index]
-        text = repr(self._saved(fields))
-        return {name for name, other in others if repr(self._saved({**fields, name: other})) == text}
+        saved = self._saved(fields)  # kept, or an object whose repr is its address may get the same address again
+        return {name for name, other in others if repr(self._saved({**fields, name: other})) == repr(saved)}
 
     def _saved(self, fields: dict[str, Any]) -> Any:
         saved = self.functions.run("to_save", Server(State(**fields)))

@@ -73,7 +73,7 @@ def check(directory: Path, out: TextIO) -> bool:
         functions.use(names)
         found = _first_mistake(bridge, names, at_random=is_at_end_of_stage) if names else None
         if found is not None:
-            found = _prefer_a_wrong_function(found, functions, new)
+            found = _what_to_show(found, functions, new)
         wrong = whole if found is None else stage_of(found, functions, new)
         out.writelines(f"{stage.title}: green\n" for stage in stages()[:wrong])
         if found is not None:
@@ -109,6 +109,17 @@ def _first_mistake(bridge: Bridge, names: list[str], at_random: bool) -> Optiona
     return first_trouble(at_random, schedules=())
 
 
+def _what_to_show(
+    found: tuple[Attempt, Trouble], functions: Functions, new: Sequence[Sequence[str]]
+) -> tuple[Attempt, Trouble]:
+    """Return the run or case for the report. The learner's prints and breakpoints see it, but not the search for it."""
+    with functions.muted(), functions.using(functions.in_use):  # `stage_of` leaves others in use
+        attempt, trouble = _prefer_a_wrong_function(found, functions, new)
+    if attempt is not found[0]:
+        attempt.play()
+    return attempt, trouble
+
+
 def _prefer_a_wrong_function(
     found: tuple[Attempt, Trouble], functions: Functions, new: Sequence[Sequence[str]]
 ) -> tuple[Attempt, Trouble]:
@@ -129,7 +140,8 @@ def _prefer_a_wrong_function(
         return found
     name = case[1].function
     if is_mended_by_our(name):
-        return case if isinstance(trouble, WrongCase) else (attempt, trouble._replace(function=name))
+        may_name_another = isinstance(trouble, WrongCase) or trouble.function
+        return case if may_name_another else (attempt, trouble._replace(function=name))
     # Another function is wrong, too. Tell of the earlier stage, or it would be called green.
     return min(case, found, key=lambda each: stage_of(each, functions, new))
 

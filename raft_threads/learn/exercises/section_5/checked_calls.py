@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import builtins
+import pdb
+import sys
 import traceback
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
@@ -13,6 +15,7 @@ from raft_threads.learn.exercises.exercise import ExerciseError
 from raft_threads.learn.exercises.section_5.learner_api import Server
 from raft_threads.learn.exercises.section_5.raft_file import SOLUTION, RaftFile, stages
 from raft_threads.learn.exercises.section_5.watchdog import DoesNotReturn, Watchdog
+from raft_threads.learn.rules.rule import replaced
 from raft_threads.messages import AppendEntries
 from raft_threads.server.system.runtime import has_left_the_debugger
 from raft_threads.state import Role, State
@@ -97,11 +100,24 @@ class Functions:
         finally:
             self.use(before)
 
+    @contextmanager
+    def muted(self) -> Iterator[None]:
+        """Ignore the learner's prints and breakpoints as long as the context is open."""
+
+        def ignore(*values: Any, **options: Any) -> None:
+            pass
+
+        with replaced(sys, "breakpointhook", ignore), replaced(pdb, "set_trace", ignore):
+            with replaced(self, "_printed", MOST_PRINTED):
+                yield
+
     def _become_leader(self, become_leader: Callable[[Server], None], me: Server) -> None:
         # The role alone doesn't tell, because the caller may have just set it.
         if me.role is Role.LEADER and vars(me).get("elected_in") == me.current_term:
             raise Mistake(f"{me.id} already leads term {me.current_term}, but becomes leader again")
         vars(me)["elected_in"] = me.current_term
+        if me.role is Role.LEADER:
+            me.role = Role.CANDIDATE  # which `become_leader` may rely on
         before = picture(me)
         become_leader(me)
         wrong = wrong_change("become_leader", before, picture(me))
