@@ -110,9 +110,11 @@ def test_every_majority_elects_a_candidate_and_no_other_set_of_voters_does():
     """F2.Candidates.2: It does not matter which servers vote. Those that have not answered are servers, too."""
     for servers in (THREE, FOUR, FIVE):
         for voters in subsets_of(*servers[1:]):
-            n1 = candidate(1, servers=servers, current_term=2, votes=dict.fromkeys(voters, True))
+            n1 = candidate(1, servers=servers, current_term=2)
+            request, granted = request_vote("n1", term=2), RequestVoteReply(term=2, vote_granted=True)
 
-            election.become_leader_if_elected(n1)
+            for voter in voters:
+                election.handle_request_vote_reply(n1, voter, request, granted)
 
             why = f"of {len(servers)} servers, n1 has its own vote and those of {voters}"
             assert (n1.role is Role.LEADER) == (1 + len(voters) > len(servers) / 2), why

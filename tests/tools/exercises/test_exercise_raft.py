@@ -165,6 +165,11 @@ def test_to_save_is_checked_before_restart_is_written(
     assert blamed(text, tmp_path, a_voter_restarts, the_followers_crash) == function
 
 
+def test_to_save_may_return_the_same_dict_each_time(tmp_path: Path) -> None:
+    text = re.sub(r"return (\{.*\})", r"DISK.update(\1); return DISK", emptied(SOLVED, {"restart"})) + "DISK = {}\n"
+    assert "return DISK" in text and blamed(text, tmp_path, a_voter_restarts) is None
+
+
 def test_restart_waits_for_the_names_of_to_save(tmp_path: Path) -> None:
     assert blamed(emptied(OWN_NAMES, {"to_save"}), tmp_path, a_voter_restarts, the_followers_crash) is None
 

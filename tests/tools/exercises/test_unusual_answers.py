@@ -95,3 +95,15 @@ def test_a_follower_may_delete_a_conflict_while_it_rejects(name: str, conflicts:
     copy_for(name).write_text(source.replace(ours, theirs), encoding="utf-8")
     passed, said = checked(name)
     assert passed, said
+
+
+@WHOLE_CHECK
+@pytest.mark.soak
+@pytest.mark.usefixtures("say")
+def test_a_candidate_may_look_for_exactly_the_deciding_vote() -> None:
+    ours, theirs = "state.configuration.is_majority(voters)", "len(voters) == len(state.configuration.servers) // 2 + 1"
+    source = read_source(PROJECT / EXERCISES["election"].path)
+    assert ours in source
+    copy_for("election").write_text(source.replace(ours, theirs), encoding="utf-8")
+    passed, said = checked("election")
+    assert passed, said

@@ -246,7 +246,8 @@ class Bridge:
         others = [("current_term", fields["current_term"] + 1), ("voted_for", next(candidates, None))]
         others += [("log", with_another_entry(log, index)) for index in (1, log.last_index) if log.last_index]
         saved = self._saved(fields)  # kept, or an object whose repr is its address may get the same address again
-        return {name for name, other in others if repr(self._saved({**fields, name: other})) == repr(saved)}
+        text = repr(saved)  # at once, because the next call may change the same dict
+        return {name for name, other in others if repr(self._saved({**fields, name: other})) == text}
 
     def _saved(self, fields: dict[str, Any]) -> Any:
         saved = self.functions.run("to_save", Server(State(**fields)))
