@@ -1,9 +1,7 @@
 """Fig. 11: the timeline of a configuration change, and which servers can make decisions at each point of it."""
 
-from itertools import combinations
-
 import pytest
-from drawing import configuration_entry, joint, snapshot_up_to
+from drawing import configuration_entry, joint, snapshot_up_to, subsets_of
 from exchanges import begin_change, begin_cluster, configurations_in, replicate, restart, save, stand
 
 from raft_threads import membership, replication
@@ -134,11 +132,10 @@ def winners(servers):
     found = {}
     for name in servers:
         others = [other for other in servers if other != name]
-        for size in range(len(others) + 1):
-            for voters in combinations(others, size):
-                enough = any(elected <= {name, *voters} for elected in found.get(name, []))
-                if not enough and stand(after_a_crash_of_all(servers), name, *voters):
-                    found.setdefault(name, []).append({name, *voters})
+        for voters in subsets_of(*others):
+            enough = any(elected <= {name, *voters} for elected in found.get(name, []))
+            if not enough and stand(after_a_crash_of_all(servers), name, *voters):
+                found.setdefault(name, []).append({name, *voters})
     return found
 
 
@@ -158,7 +155,7 @@ def test_there_is_no_time_when_two_leaders_can_be_elected_in_a_term(until):
 
     The servers that elect one leader and those that elect another have one in common, which votes once in a term.
     """
-    for reached in (some for size in range(5) for some in combinations(ALL[1:], size)):
+    for reached in subsets_of(*ALL[1:]):
         servers = until()
         replicate(servers, "S1", *(name for name in reached if name in servers["S1"].peers))
         elected = winners(servers)

@@ -155,7 +155,7 @@ def requests_that_do_not_fit():
 
 @pytest.mark.rule("F2.AppendEntries.2")
 def test_no_rejection_deletes_an_entry_before_prev_log_index():
-    """F2.AppendEntries.2: A log may only be too short. Its entries may be committed before the follower knows it."""
+    """F2.AppendEntries.2: Those entries may match the leader's, and be committed before the follower knows it."""
     for terms, commit_index, request in requests_that_do_not_fit():
         n2 = server(*terms, id="n2", current_term=request.term, commit_index=commit_index)
         # Terms never decrease along a log, so an entry that is newer than prev_log_term can't be the leader's.

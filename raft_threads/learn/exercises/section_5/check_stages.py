@@ -113,7 +113,7 @@ def _what_to_show(
     found: tuple[Attempt, Trouble], functions: Functions, new: Sequence[Sequence[str]]
 ) -> tuple[Attempt, Trouble]:
     """Return the run or case for the report. The learner's prints and breakpoints see it, but not the search for it."""
-    with functions.muted(), functions.using(functions.in_use):  # `stage_of` leaves others in use
+    with functions.muted():
         attempt, trouble = _prefer_a_wrong_function(found, functions, new)
     if attempt is not found[0]:
         attempt.play()
@@ -155,8 +155,7 @@ def stage_of(found: tuple[Attempt, Trouble], functions: Functions, new: Sequence
     """Return the number of the stage, from 0, whose functions make a run go wrong. `new` are those of each stage."""
     attempt, trouble = found
     for number, names in enumerate(new[:-1]):
-        functions.use(up_to(number, new))
-        if trouble.function in names or (not trouble.function and attempt.play() is not None):
+        if trouble.function in names or (not trouble.function and fails_with(functions, up_to(number, new), attempt)):
             return number
     return len(new) - 1
 

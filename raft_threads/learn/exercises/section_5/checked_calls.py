@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import builtins
-import pdb
 import sys
 import traceback
 from collections.abc import Iterable, Iterator
@@ -103,12 +102,13 @@ class Functions:
     @contextmanager
     def muted(self) -> Iterator[None]:
         """Ignore the learner's prints and breakpoints as long as the context is open."""
+        import pdb  # here, since only a red check needs it
 
         def ignore(*values: Any, **options: Any) -> None:
             pass
 
         with replaced(sys, "breakpointhook", ignore), replaced(pdb, "set_trace", ignore):
-            with replaced(self, "_printed", MOST_PRINTED):
+            with replaced(self, "_printed", MOST_PRINTED):  # as if the limit were reached
                 yield
 
     def _become_leader(self, become_leader: Callable[[Server], None], me: Server) -> None:

@@ -253,17 +253,19 @@ def _their_steps_to_show(steps: Sequence[Step], change: int, theirs: list[int]) 
     return shown + unlocked[-1:]
 
 
-def collision(
-    thread: ServerThread, mistake: Mistake, since: Optional[int] = None, until: Optional[int] = None
-) -> Optional[Mistake]:
+def collision(thread: ServerThread, mistake: Mistake, since: Optional[int] = None) -> Optional[Mistake]:
     """Return `mistake` with the thread that changed the state after `thread` had read it, or None if there is none.
 
-    Look at the steps from position `since` on, or else at the last two times that `thread` held the lock. Leave
-    out those after position `until`.
+    Look at the steps from position `since` on, or else at the last two times that `thread` held the lock.
     """
-    found = find_collision(thread, [0, 0, *takes_of(thread)][-2] if since is None else since, until)
+    found = find_collision(thread, [0, 0, *takes_of(thread)][-2] if since is None else since)
     if found is None:
         return None
+    return _caused_by(found, thread, mistake)
+
+
+def _caused_by(found: Collision, thread: ServerThread, mistake: Mistake) -> Mistake:
+    """Return `mistake` with the sentence, the steps and the rule for a collision of `thread`."""
     steps = thread.process.steps
     if field := steps[found.change].field:
         why = f"{thread.process.name}'s {field} changed {_between(steps[found.read], steps[found.acts[0]])}."
@@ -284,7 +286,7 @@ def unchecked_request(thread: ServerThread, mistake: Mistake) -> Optional[Mistak
     found = find_collision(thread, check, made)
     if found is None or steps[found.change].field not in OF_THE_TERM:
         return None
-    return collision(thread, mistake, check, made)
+    return _caused_by(found, thread, mistake)
 
 
 def _between(read: Step, act: Step) -> str:
