@@ -55,7 +55,7 @@ def test_a_late_request_that_deletes_an_entry_is_shown_with_state_message_result
 def test_a_candidate_must_win_if_each_vote_of_a_bare_majority_arrives_once(check_with):
     said = check_with("looks for a majority before it adds the vote")
     assert "each message arrives once" in said and "n1, which has the votes of a majority, becomes leader" in said
-    assert "can make this call" not in said, "the story of a run comes first"
+    assert said.index("The whole run") < said.index("can make this call"), "the story of a run comes first"
 
 
 @pytest.mark.parametrize("mistake", [each for each in MISTAKES if each != "endless loop"])

@@ -2,13 +2,15 @@
 
 import ast
 import re
+from bdb import BdbQuit
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 from raft_mistakes import MISTAKES, file_with
 
 from raft_threads.learn.exercises.exercise import functions_in
-from raft_threads.learn.exercises.section_5 import search
+from raft_threads.learn.exercises.section_5 import check_stages, search
 from raft_threads.learn.exercises.section_5.raft_file import SOLUTION, stages
 
 SOLVED = SOLUTION.read_text(encoding="utf-8")
@@ -92,3 +94,73 @@ def test_the_small_cases_come_before_the_random_faults(blames, monkeypatch):
     monkeypatch.setattr(search, "simulate", lambda seed: pytest.fail("random faults came first"))
     text = SOLVED.replace("prev_log_index > me.log.last_index", "prev_log_index not in (0, me.log.last_index)")
     assert "fits its log at prev_log_index, so n1 must accept" in blames(text, "append_entries")
+
+
+SENDS, LEARNS = "append_entries_for", "append_entries_reply"
+ENTRIES, MATCH = "me.log[previous + 1 :]", "max(me.match_index[peer], match)"
+# The function, our text, the learner's, and what the report says.
+WRONG_TYPES = {
+    "no colon": (SENDS, ENTRIES, "me.log[previous + 1]", r"entries=LogEntry\(.*must be a tuple or list"),
+    "no term": (SENDS, "[previous].term", "[previous]", r"prev_log_term=LogEntry\(.*must be an int"),
+    "a comma": (LEARNS, MATCH, f"{MATCH},", r"match_index\['n.'\] to \(1,\), but it must be an int"),
+    "no id": (SENDS, "me.id, previous", "me, previous", "leader_id=<n.*must be a server's id"),
+    "None for a heartbeat": (SENDS, ENTRIES, f"{ENTRIES} or None", "entries=None, but"),
+    "a generator": (SENDS, ENTRIES, f"(each for each in {ENTRIES})", "entries=<generator"),
+    "a negative term": (SENDS, "[previous].term", "[previous].term or -1", "prev_log_term=-1, but .* 0 or more"),
+    "a division": (LEARNS, "max(me.next_index[peer] - 1", "max(me.next_index[peer] / 2", r"next_index\S+ to 1\.\d"),
+    "None for unknown": ("become_leader", "peer: 0", "peer: None", r"match_index\S+ to None, but it must be an int"),
+}
+
+
+@pytest.mark.parametrize(
+    "slip", [*list(WRONG_TYPES)[:3], *(pytest.param(each, marks=pytest.mark.soak) for each in list(WRONG_TYPES)[3:])]
+)
+def test_a_value_of_the_wrong_type_is_named_with_its_field_and_what_it_must_be(blames, slip):
+    function, ours, theirs, says = WRONG_TYPES[slip]
+    said = blames(SOLVED.replace(ours, theirs), function)
+    assert re.search(says, said) and set(re.findall(r"(\w+)\.py:", said)) == {"raft"}, said
+
+
+@pytest.mark.soak
+def test_other_types_that_do_no_harm_are_green(say):
+    text = SOLVED.replace("peer: 0", "peer: 0.0").replace(ENTRIES, f"list({ENTRIES})")
+    Path("raft.py").write_text(text, encoding="utf-8")
+    assert say("run_demo.py exercise check .").code == 0
+
+
+NEVER_GRANTS = SOLVED.replace("candidate_id\n        return True", "candidate_id")
+
+
+def test_the_run_is_reported_if_the_search_for_the_wrong_function_fails(blames, monkeypatch):
+    monkeypatch.setattr(check_stages, "first_wrong_function", Mock(side_effect=TypeError))
+    assert "Liveness is violated" in blames(NEVER_GRANTS, "request_vote")
+
+
+def test_leaving_the_debugger_during_that_search_ends_the_check(say, monkeypatch):
+    monkeypatch.setattr(check_stages, "first_wrong_function", Mock(side_effect=BdbQuit))
+    Path("raft.py").write_text(NEVER_GRANTS, encoding="utf-8")
+    assert "stopped in the debugger" in say("run_demo.py exercise check .").err
+
+
+@pytest.mark.parametrize(
+    "text, function",
+    [
+        (NEVER_GRANTS, "request_vote"),
+        (SOLVED.replace(MATCH, "me.log.last_index"), LEARNS),
+        pytest.param(
+            SOLVED.replace("match = request.prev_log_index + len(request.entries)", "match = me.log.last_index"),
+            LEARNS,
+            marks=pytest.mark.soak,
+        ),
+    ],
+    ids=["no return True", "match_index from our own log", "next_index, too"],
+)
+def test_the_small_case_is_shown_below_the_run(blames, text, function):
+    assert re.search(f"The whole run: .* this call of {function}: .* With our", blames(text, function))
+
+
+@pytest.mark.soak
+def test_a_next_index_of_0_is_forbidden_by_the_docstring_below_it(blames):
+    text = SOLVED.replace("elif request.prev_log_index == me.next_index[peer] - 1:", "else:")
+    said = blames(text.replace("= max(me.next_index[peer] - 1, me.match_index[peer] + 1)", "-= 1"), LEARNS)
+    assert "] to 0, but" in said and "next_index must stay at least 1" in said

@@ -15,7 +15,7 @@ from functools import wraps
 from typing import Any, Callable, Optional
 
 from raft_threads import election, replication
-from raft_threads.learn.exercises.section_5.checked_calls import Functions, Mistake, me_of, wrong_request
+from raft_threads.learn.exercises.section_5.checked_calls import Functions, Mistake, me_of, wrong_field, wrong_request
 from raft_threads.learn.exercises.section_5.learner_api import Server
 from raft_threads.learn.rules.rule import in_place, replaced, resolve
 from raft_threads.log import Log, LogEntry
@@ -169,8 +169,7 @@ class Bridge:
         next_index = state.next_index[peer]
         request = self.call("append_entries_for", state, peer)
         self.functions.must_return(AppendEntries, "append_entries_for", request)
-        if not all(isinstance(each, LogEntry) for each in request.entries):
-            raise Mistake("append_entries_for must send entries of the log, like me.log[7:]", "append_entries_for")
+        self.functions.refuse("append_entries_for", wrong_field(request))
         self.functions.refuse("append_entries_for", wrong_request(request, next_index, state.log.last_index))
         most = len(replication.entries_to_send(state.log, request.prev_log_index + 1, max_entries, max_bytes))
         return AppendEntries(*request)._replace(entries=tuple(request.entries[:most]))

@@ -37,7 +37,10 @@ from raft_threads.learn.rules.optional_parts import leaves_out
 from raft_threads.server.events.deliveries import Delivery
 from raft_threads.server.events.events import PeerLostEntries, Stopped
 from raft_threads.server.events.trace import Trace
+from raft_threads.server.system.runtime import has_left_the_debugger
 
+# A run or a small case that goes wrong.
+_Found = tuple[Attempt, Trouble]
 PROPERTIES = (ELECTION_SAFETY, LEADER_APPEND_ONLY, LOG_MATCHING, LEADER_COMPLETENESS, STATE_MACHINE_SAFETY, LIVENESS)
 WIDTH = 100
 # How many lines of the run are shown: the last ones.
@@ -72,12 +75,13 @@ def check(directory: Path, out: TextIO) -> bool:
     with functions.watchdog.on_duty(), bridge.in_place():
         functions.use(names)
         found = _first_mistake(bridge, names, at_random=is_at_end_of_stage) if names else None
+        case = None
         if found is not None:
-            found = _what_to_show(found, functions, new)
+            found, case = _what_to_show(found, functions, new)
         wrong = whole if found is None else stage_of(found, functions, new)
         out.writelines(f"{stage.title}: green\n" for stage in stages()[:wrong])
         if found is not None:
-            report_trouble(stages()[wrong], functions, up_to(wrong, new), found, out)
+            report_trouble(stages()[wrong], functions, up_to(wrong, new), found, out, case)
             return False
         missing = parts_missing_in(functions)
     if missing:
@@ -93,7 +97,7 @@ def check(directory: Path, out: TextIO) -> bool:
     return whole == len(new)
 
 
-def _first_mistake(bridge: Bridge, names: list[str], at_random: bool) -> Optional[tuple[Attempt, Trouble]]:
+def _first_mistake(bridge: Bridge, names: list[str], at_random: bool) -> Optional[_Found]:
     """Return a run or a single call that goes wrong. Random faults take longest, so they are last, and optional.
 
     Leave `bridge` as it was in that run, so that the run can be played again.
@@ -109,21 +113,27 @@ def _first_mistake(bridge: Bridge, names: list[str], at_random: bool) -> Optiona
     return first_trouble(at_random, schedules=())
 
 
-def _what_to_show(
-    found: tuple[Attempt, Trouble], functions: Functions, new: Sequence[Sequence[str]]
-) -> tuple[Attempt, Trouble]:
-    """Return the run or case for the report. The learner's prints and breakpoints see it, but not the search for it."""
-    with functions.muted():
-        attempt, trouble = _prefer_a_wrong_function(found, functions, new)
+def _what_to_show(found: _Found, functions: Functions, new: Sequence[Sequence[str]]) -> tuple[_Found, Optional[_Found]]:
+    """Return the run or case for the report, and a case to show below it, if any.
+
+    The learner's prints and breakpoints see the first of these, but not the search for it.
+    """
+    try:
+        with functions.muted():
+            (attempt, trouble), case = _prefer_a_wrong_function(found, functions, new)
+    except Exception as error:  # a value of the learner's can break our code; the run is still worth showing
+        if has_left_the_debugger(error):
+            raise
+        return found, None
     if attempt is not found[0]:
         attempt.play()
-    return attempt, trouble
+    return (attempt, trouble), case
 
 
 def _prefer_a_wrong_function(
-    found: tuple[Attempt, Trouble], functions: Functions, new: Sequence[Sequence[str]]
-) -> tuple[Attempt, Trouble]:
-    """Blame the first function that fails its own small cases, if one does. Return the run or the case that shows it.
+    found: _Found, functions: Functions, new: Sequence[Sequence[str]]
+) -> tuple[_Found, Optional[_Found]]:
+    """Blame the first function that fails its own small cases, if one does. Return the run, the case, or both.
 
     A run alone can accuse a correct function, because ours in its place may happen to avoid that run.
     """
@@ -134,16 +144,20 @@ def _prefer_a_wrong_function(
 
     suspects = [name for name in functions.file.written if name in functions.in_use]
     if trouble.function in suspects and is_mended_by_our(trouble.function):
-        suspects = suspects[: suspects.index(trouble.function)]  # that one is wrong already, and may never return
+        suspects = suspects[: suspects.index(trouble.function)]  # that one is wrong already
+        if not trouble.detail.endswith("does not return"):  # or its case would keep the learner waiting again
+            suspects.append(trouble.function)
     case = first_wrong_function(functions, suspects)
     if case is None:
-        return found
+        return found, None
     name = case[1].function
     if is_mended_by_our(name):
-        may_name_another = isinstance(trouble, WrongCase) or trouble.function
-        return case if may_name_another else (attempt, trouble._replace(function=name))
+        may_name_another = isinstance(trouble, WrongCase) or trouble.function not in ("", name)
+        if may_name_another:
+            return case, None
+        return (attempt, trouble._replace(function=name)), case
     # Another function is wrong, too. Tell of the earlier stage, or it would be called green.
-    return min(case, found, key=lambda each: stage_of(each, functions, new))
+    return min(case, found, key=lambda each: stage_of(each, functions, new)), None
 
 
 def up_to(stage: int, names: Sequence[Sequence[str]]) -> list[str]:
@@ -151,7 +165,7 @@ def up_to(stage: int, names: Sequence[Sequence[str]]) -> list[str]:
     return [name for each in names[: stage + 1] for name in each]
 
 
-def stage_of(found: tuple[Attempt, Trouble], functions: Functions, new: Sequence[Sequence[str]]) -> int:
+def stage_of(found: _Found, functions: Functions, new: Sequence[Sequence[str]]) -> int:
     """Return the number of the stage, from 0, whose functions make a run go wrong. `new` are those of each stage."""
     attempt, trouble = found
     for number, names in enumerate(new[:-1]):
@@ -161,11 +175,16 @@ def stage_of(found: tuple[Attempt, Trouble], functions: Functions, new: Sequence
 
 
 def report_trouble(
-    stage: Stage, functions: Functions, names: list[str], found: tuple[Attempt, Trouble], out: TextIO
+    stage: Stage, functions: Functions, names: list[str], found: _Found, out: TextIO, case: Optional[_Found] = None
 ) -> None:
-    """Tell what went wrong, and then, which takes a moment, which of the functions `names` is to blame."""
+    """Tell what went wrong, and then, which takes a moment, which of the functions `names` is to blame.
+
+    A run says why the mistake matters, and the small `case` below it says what to fix.
+    """
     attempt, trouble = found
     out.write("\n".join([f"{stage.title}: RED", "", *told(attempt, trouble, functions.file.path.parent), "", ""]))
+    if case is not None:
+        out.write("\n".join([*told(*case, functions.file.path.parent), "", ""]))
     out.flush()
     blamed = function_to_blame(functions.use, names, attempt, trouble)
     place = functions.file.line_of(blamed) if blamed else ""

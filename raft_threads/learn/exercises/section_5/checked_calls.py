@@ -15,6 +15,7 @@ from raft_threads.learn.exercises.section_5.learner_api import Server
 from raft_threads.learn.exercises.section_5.raft_file import SOLUTION, RaftFile, stages
 from raft_threads.learn.exercises.section_5.watchdog import DoesNotReturn, Watchdog
 from raft_threads.learn.rules.rule import replaced
+from raft_threads.log import LogEntry
 from raft_threads.messages import AppendEntries
 from raft_threads.server.system.runtime import has_left_the_debugger
 from raft_threads.state import Role, State
@@ -247,6 +248,27 @@ def _wrong_guess(leader: Server) -> str:
     return ""
 
 
+def wrong_field(request: AppendEntries) -> str:
+    """Return the first field of a request whose value no message can carry; or nothing."""
+    for field, value in zip(AppendEntries._fields, request):
+        if field == "leader_id":
+            fits, wanted = isinstance(value, str), "a server's id, like me.id"
+        elif field == "entries":
+            fits, wanted = _are_entries(value), "a tuple or list of log entries, like me.log[7:]"
+        else:
+            fits, wanted = isinstance(value, int) and not isinstance(value, bool) and value >= 0, "an int, 0 or more"
+        if not fits:
+            return f"sends {field}={value!r}, but {field} must be {wanted}"
+    return ""
+
+
+def _are_entries(value: Any) -> bool:
+    try:
+        return all(isinstance(each, LogEntry) for each in value[:])
+    except (TypeError, KeyError):  # it can't be sliced; since Python 3.12, a dict says so with KeyError
+        return False
+
+
 def wrong_request(request: AppendEntries, next_index: int, last_index: int) -> str:
     """Return how a request differs from one with entries from `next_index` on; or nothing. It may stop early."""
     if request.prev_log_index != next_index - 1:
@@ -258,12 +280,16 @@ def wrong_request(request: AppendEntries, next_index: int, last_index: int) -> s
 def wrong_index(leader: Server, before: dict[str, int]) -> str:
     """Return what is wrong with a leader's next_index and match_index, which was `before`; or nothing."""
     for field in ("next_index", "match_index"):
-        missing = set(leader.peers) - set(getattr(leader, field, ()))
+        missing = set(leader.peers) - set(getattr(leader, field, None) or ())
         if missing:
             return f"does not set me.{field} for {', '.join(sorted(missing))}"
     last = leader.log.last_index
     for peer in leader.peers:
         index, match = leader.next_index[peer], leader.match_index[peer]
+        if not isinstance(index, int):
+            return f"sets me.next_index[{peer!r}] to {index!r}, but it must be an int"
+        if not isinstance(match, (int, float)):  # it is only compared, so 0.0 does no harm
+            return f"sets me.match_index[{peer!r}] to {match!r}, but it must be an int"
         if not 1 <= index <= last + 1:
             entries = f"the log has entries 1 to {last}" if last else "the log is empty: its first index will be 1"
             return f"sets me.next_index[{peer!r}] to {index}, but {entries}"

@@ -163,7 +163,7 @@ def append_entries_reply(me: Server, peer: str, request: AppendEntries, reply: A
     """Learn from a reply what `peer` has, or that we must try an earlier entry (F2.Leaders.3.1, F2.Leaders.3.2).
 
     `request` is what we had sent. The reply may be late, or arrive twice; we may no longer lead that term. We send the
-    next AppendEntries.
+    next AppendEntries. next_index must stay at least 1, the first index of a log, even if a rejection arrives twice.
 
     Optional: ignoring the rejection of an earlier request; keeping next_index above match_index after a rejection; not
     lowering next_index after a late success. Without these, we only send some entries again.
