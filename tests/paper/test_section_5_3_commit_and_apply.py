@@ -23,7 +23,7 @@ def test_an_entry_is_committed_once_a_majority_stores_it(followers, commit_index
 
 @pytest.mark.rule("F2.Leaders.4")
 def test_every_majority_commits_an_entry_and_no_other_set_of_servers_does():
-    """F2.Leaders.4: It does not matter which servers store the entry. Two of four are not a majority."""
+    """F2.Leaders.4: More than half must store the entry. The leader is one of them only if its own disk does."""
     for servers in (THREE, FIVE[:4], FIVE):
         for storing in subsets_of(*servers):
             n1 = leader(1, servers=servers, match_index={each: int(each in storing) for each in servers})
@@ -32,6 +32,8 @@ def test_every_majority_commits_an_entry_and_no_other_set_of_servers_does():
             replication.advance_commit_index(n1)
 
             why = f"of {len(servers)} servers, {storing} store entry 1"
+            if "n1" not in storing:
+                why += "; the leader n1 has it in its log, but not yet on its own disk, so match_index['n1'] is 0"
             assert n1.commit_index == (1 if len(storing) > len(servers) / 2 else 0), why
 
 

@@ -107,3 +107,19 @@ def test_a_candidate_may_look_for_exactly_the_deciding_vote() -> None:
     copy_for("election").write_text(source.replace(ours, theirs), encoding="utf-8")
     passed, said = checked("election")
     assert passed, said
+
+
+@pytest.mark.usefixtures("say")
+def test_a_leader_that_always_counts_itself_is_told_of_its_own_disk() -> None:
+    path = copy_for("F2.Leaders.4")
+    before, empty, after = read_source(path).partition(
+        'raise NotImplementedError("to be written: advance_commit_index")'
+    )
+    assert empty and "own disk" in before.rpartition("def ")[2]
+    theirs = """for n in range(state.commit_index + 1, state.log.last_index + 1):
+        count = 1 + sum(state.match_index[peer] >= n for peer in state.peers)
+        if count > len(state.configuration.servers) / 2 and state.log.term_at(n) == state.current_term:
+            state.commit_index = n"""
+    path.write_text(before + theirs + after, encoding="utf-8")
+    passed, said = checked("F2.Leaders.4")
+    assert not passed and "not yet on its own disk" in " ".join(said.split()), said

@@ -17,6 +17,11 @@ from raft_threads.learn.rules.optional_parts import OptionalPart
 _WIDTH = 100
 # The methods with which our rules change a dictionary or a set.
 _CHANGING_METHODS = ("add", "pop", "setdefault")
+# What a function must know of our servers, if neither the paper nor its docstring says it.
+_NOTES = dict.fromkeys(
+    ("advance_commit_index", "index_stored_on_majority"),
+    "The leader counts itself only for what its own disk stores: state.match_index[state.id] (Diss. §10.2.1).",
+)
 
 
 def with_comments(stubs: str, solution: str, names: Collection[str], optional: Sequence[OptionalPart] = ()) -> str:
@@ -33,7 +38,8 @@ def with_comments(stubs: str, solution: str, names: Collection[str], optional: S
 
 def _comment_on(function: ast.FunctionDef, optional: Sequence[str], indent: str) -> str:
     """Return the lines of the comment. The names are in alphabetical order, which leaves the steps to the learner."""
-    lines = [f"Optional: {says}" for says in optional]
+    lines = [_NOTES[function.name]] if function.name in _NOTES else []
+    lines += [f"Optional: {says}" for says in optional]
     for verb, names in (("sets", set(_fields_set_by(function))), ("calls", set(_functions_called_by(function)))):
         if names:
             lines += textwrap.wrap(f"Ours {verb}: {', '.join(sorted(names))}", _WIDTH, subsequent_indent="    ")
