@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import subprocess
 import sys
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 from one_file_servers import CORRECT, FIRST, FUTURES, NAMED, SUBCLASSES, TIMERS, WRONG, program
 
-from raft_threads.learn.simulation.one_file import watchdog, world
+from raft_threads.learn.simulation.one_file import records, watchdog, world
 from raft_threads.learn.simulation.one_file.command import report_on
+from raft_threads.learn.simulation.one_file.explain import Mistake
 from raft_threads.learn.simulation.one_file.imports import FIRST_SERVER
 from raft_threads.learn.simulation.one_file.run import Run
 
@@ -56,15 +58,75 @@ def test_a_report_names_the_line_or_thread_to_fix(name, monkeypatch):
 
 
 BY_HAND = "RequestVote(self.state.current_term, self.state.id, self.state.log.last_index, self.state.log.last_term)"
+ASKS, PRINTS, NEXT_LINE = "request = election.vote_request(", "print(self.state.role)", "\n" + 16 * " "
+IS_DUE = "(self.state.is_saved() and election.awaits_vote_of(self.state, peer))"
+WAITS = f"self.changed.wait_for(lambda: {IS_DUE[1:]}"
 
 
-@pytest.mark.parametrize("edit", [(), ("election.vote_request(self.state)", BY_HAND)], ids=["by our rule", "by hand"])
+@pytest.mark.parametrize(
+    "edit",
+    [
+        (),
+        ("election.vote_request(self.state)", BY_HAND),
+        pytest.param((ASKS, PRINTS + NEXT_LINE + ASKS), marks=pytest.mark.soak),
+    ],
+    ids=["by our rule", "by hand", "after a print"],
+)
 def test_a_wrong_vote_is_traced_to_the_thread_that_made_its_request_under_a_second_lock(edit):
     wrong = program(*WRONG["a request made under a second lock"][1:], *edit)
     report = next(report for seed in range(32) if (report := report_on(wrong, seed)).caption)
     candidate, _, thread = report.picture.lanes[0].partition("/")
     assert f"votes for {candidate}" in report.caption and thread.startswith("ask_for_votes")
     assert report.rules == ["T2"] and "sees a candidate" in "\n".join(report.lines())
+
+
+@pytest.mark.parametrize(
+    "lines, rule",
+    [
+        ([f"if not {IS_DUE}:", "    self.changed.wait()"], "T5"),
+        ([f"if not {IS_DUE}:", "    self.changed.wait()", PRINTS], "T5"),
+        ([f"if not {IS_DUE}:", "    self.changed.wait(0.1)"], "T5"),
+        (["while not self.state.current_term:", "    self.changed.wait()", f"    {PRINTS}"], "F2.Candidates.1.4"),
+        (["self.changed.wait_for(lambda: self.state.votes, 0.1)"], "F2.Candidates.1.4"),
+    ],
+    ids=["if for while", "and a print", "and a timeout", "a loop with a wrong check", "a check that is ignored"],
+)
+def test_a_request_of_a_server_that_is_not_a_candidate_is_traced_to_the_thread_that_made_it(lines, rule):
+    wrong = program(FIRST, WAITS, NEXT_LINE.join(lines))
+    report = next(report for seed in range(32) if (report := report_on(wrong, seed)).caption)
+    voter, _, _, sender, *_ = report.caption.replace(",", "").split()
+    assert report.picture.lanes == [f"{sender}/ask_for_votes({voter})"] and report.rules == [rule]
+    assert "not a candidate" in report.caption and "last entry" not in report.caption
+    assert "vote_request" in report.picture.rows[-1].code
+    assert rule != "T5" or any(row.waits for row in report.picture.rows)
+
+
+def test_a_request_that_is_never_sent_or_is_late_does_not_take_the_blame_from_a_wrong_voter():
+    """Each candidate gives up before it sends its request, and then makes an equal one as a follower."""
+    asks, votes = f"{ASKS}self.state)", "RequestVote(*fields))"
+    gives_up = f"{asks}; election.become_follower(self.state); election.vote_request(self.state)"
+    wrong = program(FIRST, asks, gives_up, votes, "RequestVote(*fields)); vars(self.state)['commit_index'] = 9")
+    report = report_on(wrong, 0)
+    assert ["/answer" in lane for lane in report.picture.lanes] == [True], report.caption
+
+
+@pytest.mark.parametrize("later_locks, rules", [((20, 30), ["T2"]), ((10, 20), [])], ids=["goes on", "starts over"])
+def test_a_thread_is_blamed_for_where_it_was_held_back_only_until_it_starts_over(later_locks, rules):
+    """It reads under the lock of line 10, and is held back while the role changes. Then it takes the lock twice."""
+    n1 = records.Process("n1", None, None)
+    held, other = (records.ServerThread(name, n1, None) for name in ("n1/held", "n1/other"))
+    steps = [(held, 10, records.TAKE), (held, 11, records.READ), (other, 50, records.WRITE)]
+    steps += [*((held, line, records.TAKE) for line in later_locks), (held, 31, records.WRITE)]
+    n1.steps = [
+        records.Step(thread, (("server.py", line),), kind, "", "role", ("lock",)) for thread, line, kind in steps
+    ]
+    run, reported = world.World(0, {}), []
+    run.held_back, run.fail = [(held, 0)], reported.append
+
+    with closing(run.scheduler):
+        run.blame(Mistake("It breaks a rule."), culprit=held)
+
+    assert [list(mistake.rules) for mistake in reported] == [rules]
 
 
 def test_a_mistake_that_no_collision_has_caused_shows_only_the_thread_that_made_it():

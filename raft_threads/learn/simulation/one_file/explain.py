@@ -5,6 +5,7 @@ A step is known by its position among the steps of its server. `stalls.py` expla
 
 from __future__ import annotations
 
+import ast
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple, Optional
@@ -12,7 +13,7 @@ from typing import NamedTuple, Optional
 from raft_threads.cli.commands import sentence_of_rule
 from raft_threads.learn.simulation.one_file import records as kind
 from raft_threads.learn.simulation.one_file.picture import LANE, Picture, Row
-from raft_threads.learn.simulation.one_file.records import Process, ServerThread, Step
+from raft_threads.learn.simulation.one_file.records import MadeRequest, Process, ServerThread, Step
 from raft_threads.learn.simulation.one_file.rules import SAYS
 from raft_threads.learn.simulation.scheduler import Task
 from raft_threads.server.system.streams import printable
@@ -274,8 +275,58 @@ def _caused_by(found: Collision, thread: ServerThread, mistake: Mistake) -> Mist
     return Mistake(f"{mistake.sentence} {why}", list(steps_that_matter(steps, found)), [rule_for(steps, found)])
 
 
+def not_a_candidate(made: MadeRequest, voter: Process, sources: Mapping[str, Sequence[str]]) -> Mistake:
+    """Return that a follower or a leader has asked for a vote, with the steps of the thread that made the request."""
+    thread, steps = made.thread, made.thread.process.steps
+    does = "votes for" if vars(voter.state)["voted_for"] == thread.process.name else "has a RequestVote from"
+    sentence = f"{voter.name} {does} {thread.process.name}, which made its request as a {made.role}, not a candidate."
+    request = steps[made.position]
+    own = [at for at in range(made.position) if steps[at].thread is thread]
+    last_call = max(_of_kind(steps, own, kind.CALL), default=-1)
+    own = [at for at in own if at > last_call]  # earlier steps were for an earlier request
+    waits = _of_kind(steps, own, kind.WAIT)
+    reads = _reads_above(request, own)
+    # A print reads the state too, so the last read need not be the check.
+    passed = [at for at in reads if steps[at].words.startswith("sees a candidate")]
+    start = max([*passed, *waits], default=0)
+    found = find_collision(thread, start, made.position) if start in passed else None
+    if found is not None and steps[found.change].field in OF_THE_TERM:
+        return _caused_by(found, thread, Mistake(sentence))
+    if start in waits and not _checks_again([steps[at] for at in own if at >= start], request, sources):
+        mistake = Mistake(f"{sentence} Its thread woke up, and did not check again.", rules=["T5"])
+    else:
+        mistake = Mistake(sentence, rules=["F2.Candidates.1.4"])
+        start = max(reads, default=made.position)
+    first = section(steps, start)[0]
+    shown = [steps[at]._replace(words=steps[at].words.partition(LOG_ENDS)[0]) for at in own if at >= first]
+    return mistake._replace(steps=[*shown, request])
+
+
+def _reads_above(request: Step, own: list[int]) -> list[int]:
+    """Return the latest step that saw the role, for each line of the file that comes before that of `request`."""
+    steps = request.thread.process.steps
+    latest = {steps[at].lines: at for at in _of_kind(steps, own, kind.READ) if steps[at].field != "voted_for"}
+    return [at for lines, at in latest.items() if lines < request.lines]
+
+
+def _checks_again(since_wait: Sequence[Step], request: Step, sources: Mapping[str, Sequence[str]]) -> bool:
+    """Return whether a thread went back after a wait to read the state, or left a loop on its way to `request`."""
+    wait, *later = since_wait
+    if not wait.lines or any(step.kind == kind.READ and step.lines <= wait.lines for step in later):
+        return True
+    # A check of a field that we don't watch, such as `votes`, leaves no step.
+    file, number = wait.lines[-1]
+    loops = [node for node in ast.walk(ast.parse("\n".join(sources[file]))) if isinstance(node, ast.While)]
+    bodies = [{(file, getattr(node, "lineno", 0)) for node in ast.walk(loop)} for loop in loops]
+    has_left_a_loop = any((file, number) in body and body.isdisjoint(request.lines) for body in bodies)
+    return has_left_a_loop or ".wait_for(" in sources[file][number - 1]
+
+
 def unchecked_request(thread: ServerThread, mistake: Mistake) -> Optional[Mistake]:
-    """Return `mistake` with a change of role or term between `thread`'s last check and its request; or else None."""
+    """Return `mistake` with a change of role or term between `thread`'s last check and its request; or else None.
+
+    This is for requests that `vote_request` has not made, such as one that a server builds by hand.
+    """
     steps, own = thread.process.steps, steps_of(thread)
     # Under the lock, all that it reads along with the role is part of the check.
     starts = [at for at in own if steps[at].kind == kind.TAKE or not steps[at].locks]

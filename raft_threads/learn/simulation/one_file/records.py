@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any, Callable, NamedTuple, Optional
 
 from raft_threads.learn.simulation.scheduler import Group, Task
+from raft_threads.messages import RequestVote
 from raft_threads.server.system.streams import printable
 
 # The kinds of steps.
@@ -27,6 +28,15 @@ class Step(NamedTuple):
     words: str
     field: str
     locks: tuple[Any, ...]
+
+
+class MadeRequest(NamedTuple):
+    """A call of `vote_request`: its result, the server's role then, and the position among that server's steps."""
+
+    request: RequestVote
+    role: str
+    thread: ServerThread
+    position: int
 
 
 class Process(Group):

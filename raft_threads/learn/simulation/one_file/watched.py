@@ -40,7 +40,7 @@ def watched(field: str) -> Any:
         if field == "role" and thread and is_watched(state):
             thread.read_role_at = len(thread.process.steps)
         if field == "current_term" and sys._getframe(1).f_code.co_name in MAKE_REQUESTS and is_watched(state):
-            world.note(kind.REQUEST, "makes a new request")
+            world.note_request(sys._getframe(1).f_code.co_name, vars(state))
         return state.__dict__[field]
 
     def set_(state: Any, value: Any) -> None:

@@ -18,9 +18,17 @@ from raft_threads.learn.simulation.one_file import explain, stalls
 from raft_threads.learn.simulation.one_file import records as kind
 from raft_threads.learn.simulation.one_file.checks import States
 from raft_threads.learn.simulation.one_file.explain import Mistake
-from raft_threads.learn.simulation.one_file.records import CannotSimulate, Line, Process, ServerThread, Step
+from raft_threads.learn.simulation.one_file.records import (
+    CannotSimulate,
+    Line,
+    MadeRequest,
+    Process,
+    ServerThread,
+    Step,
+)
 from raft_threads.learn.simulation.policies import CALM, MILLISECOND, Policy
 from raft_threads.learn.simulation.scheduler import Killed, Scheduler, Task
+from raft_threads.messages import RequestVote
 from raft_threads.state import Role
 
 # After so many operations at one instant, a thread is in a busy loop.
@@ -56,6 +64,7 @@ class World:
         self.held_up: list[Callable[[], None]] = []
         # Each time that a thread has waited for a peer.
         self.calls: list[tuple[int, Step]] = []
+        self._vote_requests: list[MadeRequest] = []
         # Where threads can be held back, with the server's role; where they will be; and those that were.
         self.places: set[tuple[tuple[Line, ...], str]] = set()
         self.trap: Optional[tuple[tuple[Line, ...], str]] = None
@@ -109,6 +118,14 @@ class World:
         me.last_lines = step.lines[:1] or me.last_lines
         return step
 
+    def note_request(self, rule: str, fields: dict[str, Any]) -> None:
+        """Record that the running thread calls one of MAKE_REQUESTS, on a state with these `fields`."""
+        me, log = self.me, fields["log"]
+        if rule == "vote_request":
+            request = RequestVote(fields["current_term"], fields["id"], log.last_index, log.last_term)
+            self._vote_requests.append(MadeRequest(request, fields["role"].value, me, len(me.process.steps)))
+        self.note(kind.REQUEST, "makes a new request")
+
     def count(self) -> None:
         """Count an operation, so that a busy loop ends."""
         self.operations += 1
@@ -134,6 +151,8 @@ class World:
         Correct threads collide all the time, and then check again. So a collision elsewhere explains nothing.
         """
         culprit = culprit or self.me
+        if made := self._request_of_a_non_candidate(culprit):
+            self.fail(explain.not_a_candidate(made, culprit.process, self.sources))
         explained = explain.collision(culprit, mistake, since)
         for thread, position in self.held_back:
             if thread is culprit and not explain.has_started_over(thread, position):
@@ -144,6 +163,17 @@ class World:
             race = suspicion[1]
             explained = race._replace(sentence=f"{mistake.sentence} Before that, {race.sentence}")
         self.fail(explained or self._after_an_early_reply(mistake) or explain.alone(culprit, mistake))
+
+    def _request_of_a_non_candidate(self, voter: ServerThread) -> Optional[MadeRequest]:
+        """Return where the RequestVote that `voter` handles was made, unless a candidate has made an equal one."""
+        if voter.rule is None or voter.rule.f_code.co_name != "handle_request_vote":
+            return None
+        request = voter.rule.f_locals.get("request")
+        equal = [made for made in self._vote_requests if made.request == request]
+        if not equal or any(made.role == "candidate" for made in equal):
+            return None
+        to_this_voter = [made for made in equal if made.thread.calling == voter.process.name]
+        return (to_this_voter or equal)[-1]
 
     def _possible_senders(self, receiver: ServerThread) -> list[ServerThread]:
         """Return the threads that can have made the request that `receiver` handles, if it handles one.
@@ -336,8 +366,8 @@ class World:
         process = me.process
         if me in process.writers and not (unless_guarded and me.is_guarded()) and not self.is_looking():
             process.writers.remove(me)
-            me.rule = None
             self._check_state(me)
+            me.rule = None
 
     def will_send(self) -> None:
         """Check the state before another server learns of it, even if the thread that has changed it is not done."""
