@@ -3,6 +3,7 @@
 import math
 import socket
 from contextlib import ExitStack
+from unittest.mock import Mock
 
 import pytest
 from fake_cluster import FirstThrow, HastyClock
@@ -13,6 +14,7 @@ from raft_threads.learn.simulation.client import SimulatedConnection
 from raft_threads.server.client import leader_requests
 from raft_threads.server.network import dialling
 from raft_threads.server.network.client_messages import (
+    MembersReply,
     Outcome,
     Progress,
     ProgressRequest,
@@ -22,7 +24,7 @@ from raft_threads.server.network.client_messages import (
     ServerStatus,
     StatusRequest,
 )
-from raft_threads.server.network.connection import ConnectionLost
+from raft_threads.server.network.connection import CannotConnect, ConnectionLost
 from raft_threads.server.process.raft_server import KeyValueServer
 from raft_threads.server.system import platforms
 from raft_threads.server.system.runtime import Runtime
@@ -56,7 +58,9 @@ def server_that(does, name, addresses):
             return Refusal(Outcome.UNKNOWN, "the command is committed, but not applied")
         return Refusal(Outcome.NOT_LEADER, "not the leader", leader, leader and str(addresses[leader]))
 
-    return Listening(answer, addresses[name])
+    listening = Listening(answer, addresses[name])
+    listening.server.members = tuple(addresses)
+    return listening
 
 
 @pytest.fixture
@@ -99,6 +103,18 @@ def test_the_hint_of_a_client_and_of_status_depends_on_who_has_answered(say, two
         status = say("status", "--cluster", listed, "--timeout", "60")
     assert str(failure.value).removesuffix(")").partition("; ")[2] == hint
     assert (status.code, status.err.strip()) == (0, hint)
+
+
+def test_a_client_learns_only_usable_addresses_of_members_that_it_does_not_list(two_rounds):
+    members = MembersReply(("n1=inside:1", "n2=old:1", "n3", "n4=0.0.0.0:1", "n5=no port"), ("n2=new:1", "n6=six:1"))
+    leader = Mock(welcome=None, exchange=Mock(return_value=members), is_open=lambda: False)
+    connect = Mock(return_value=leader)
+    with Client(parse_cluster("n1=outside:1"), connect=connect, **two_rounds) as client:
+        assert client.members() == members and connect.call_count == leader.exchange.call_count == 1
+        connect.side_effect = CannotConnect("it is down")
+        with pytest.raises(NotExecuted, match="we asked 3 servers"):
+            client.get("x")
+    assert {call.args[2].host for call in connect.call_args_list} == {"outside", "old", "new", "six"}
 
 
 def test_a_leader_that_says_that_it_is_still_working_has_answered(cluster, monkeypatch):

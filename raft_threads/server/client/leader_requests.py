@@ -18,6 +18,7 @@ from raft_threads.server.network.client_messages import (
     LONGEST_REQUEST_TIMEOUT,
     MACHINE_FAILED,
     ErrorReply,
+    MembersReply,
     NoResult,
     NotExecuted,
     Outcome,
@@ -200,6 +201,8 @@ class LeaderRequests:
             self._connections.did_not_lead(address, connection)
             raise _NoAnswer(Outcome.UNKNOWN, f"the server stopped answering: {error}") from error
         seen.asked[address] = True
+        if isinstance(answer, MembersReply):
+            self._learn_members(answer)
         if isinstance(answer, kind):
             self._connections.answered(address, connection)
             enough = 4 * (self._time.monotonic() - began) / ATTEMPT_TIMEOUT  # the next one may take longer
@@ -231,18 +234,28 @@ class LeaderRequests:
 
         If the one that this client knows is the `sender` of the rejection, then the client's list is wrong.
         """
-        told: Optional[Address] = None
-        try:
-            if refusal.leader_address is not None:
-                address = parse_address(refusal.leader_address)
-                if not address.is_everywhere:
-                    self._server_at.setdefault(address, refusal.leader_id or str(address))
-                    self._connections.learn(address)
-                    told = address
-        except ValueError:
-            pass  # ignore an invalid hint
+        told = self._learn_address(refusal.leader_id, refusal.leader_address or "")
         listed = self._cluster.get(refusal.leader_id or "")
         return told if listed in (None, sender) else listed
+
+    def _learn_members(self, reply: MembersReply) -> None:
+        """Remember the members that the client's list lacks, because they may outlive all that it has (§6)."""
+        for member in (*reply.members, *(reply.new_members or ())):
+            server, _, address = member.partition("=")
+            if server not in self._cluster:  # the client may be unable to reach the address that the servers use
+                self._learn_address(server, address)
+
+    def _learn_address(self, server: Optional[str], text: str) -> Optional[Address]:
+        """Add the address in `text` to those that we try, and return it; None if no client could connect to it."""
+        try:
+            address = parse_address(text)
+        except ValueError:
+            return None
+        if address.is_everywhere:
+            return None
+        self._server_at.setdefault(address, server or str(address))
+        self._connections.learn(address)
+        return address
 
 
 def _is_working(connect: Connect, runtime: Runtime, address: Address, request: Message, timeout: float) -> bool:
