@@ -16,6 +16,7 @@ from typing import Any, Callable
 from raft_threads.cli.cluster_options import add_cluster_arguments, add_timeout
 from raft_threads.cli.commands import Parsed
 from raft_threads.server.client.client import Client, RefusedByStore
+from raft_threads.server.client.cluster_status import NEEDS_A_LEADER
 from raft_threads.server.client.leader_requests import how_many_answered
 from raft_threads.server.client.one_cluster import other_clusters
 from raft_threads.server.client.server_reports import ServerReport
@@ -159,8 +160,10 @@ def status(client: Client, arguments: argparse.Namespace) -> int:
         print("\n".join(table(reports, arguments.wide or has_room_for(table(reports)[: len(reports) + 1]))))
     answers = [report.status for report in reports if report.status]
     lacks_leader = not any(answer.role == "leader" for answer in answers)
-    if answers and lacks_leader and not notes and not arguments.json:  # a note names a more definite cause
-        notes = [how_many_answered(len(answers), len(reports))]
+    # A server that waits to be added need not be why there is no leader. Other notes name a more definite cause.
+    knows_cause = any(not note.endswith(NEEDS_A_LEADER) for note in notes)
+    if answers and lacks_leader and not knows_cause and not arguments.json:
+        notes = [*notes, how_many_answered(len(answers), len(reports))]
     for note in notes:
         print(printable(note), file=sys.stderr)
     return DONE if answers else NO

@@ -23,6 +23,7 @@ from raft_threads.server.network.client_messages import Change
 from raft_threads.server.network.connection import CannotConnect
 from raft_threads.server.network.keys import ClusterKey
 from raft_threads.server.operations.members import change_members
+from raft_threads.server.storage.interface import StorageError
 
 pytestmark = pytest.mark.usefixtures("patient_clients")
 
@@ -51,6 +52,20 @@ def test_a_client_with_a_followers_address_for_the_leader_follows_the_rejection(
     cluster = free_addresses("n1", "n2")
     with led_by_n1(tmp_path, cluster), Client({"n1": cluster["n2"]}, timeout=PATIENCE) as client:
         assert client.execute(b"count") == b"1"
+
+
+def test_a_client_goes_on_with_the_members_that_it_has_added_or_asked_for(tmp_path):
+    cluster = free_addresses("n1", "n2", "n3")
+    first = {"n1": cluster["n1"]}
+    with led_by_n1(tmp_path, first) as [n1], ExitStack() as stack:
+        for name in ("n2", "n3"):
+            stack.enter_context(joining(tmp_path / name, name, cluster[name]))
+        adds, asks = (stack.enter_context(Client(first, timeout=PATIENCE)) for _ in range(2))
+        adds.change_members(Change.ADD, [f"n2={cluster['n2']}", f"n3={cluster['n3']}"])
+        asks.members()
+        n1.node.transfer_leadership("n2", PATIENCE)
+        n1.stop()
+        assert [adds.execute(b"count"), asks.execute(b"count")] == [b"1", b"2"]
 
 
 @contextmanager
@@ -165,6 +180,34 @@ def test_status_has_a_row_for_a_server_that_waits_to_be_added(tmp_path, say):
     with led_by_n1(tmp_path, cluster), RaftServer("n2", new, tmp_path / "n2", Counter(), join=True):
         rows, notes = status(say, {**cluster, **new})
     assert rows["n2"] == (str(new["n2"]), "follower") and f"members add n2={new['n2']}" in notes
+
+
+def test_first_servers_that_were_started_with_join_say_so_and_can_start_again_without_it(tmp_path, say, caplog):
+    caplog.set_level("INFO")
+    cluster = free_addresses("n1", "n2", "n3")
+
+    def server(name, directory, **options):
+        return RaftServer(name, cluster, tmp_path / directory, Counter(), timing=NEVER, **options)
+
+    with server("n1", "n1") as n1:
+        with server("n2", "n2", join=True), server("n3", "n3", join=True):
+            *notes, count = status(say, cluster)[1].splitlines()
+        assert [note[:2] for note in notes] == ["n2", "n3"] and "none of them leads" in count
+        assert all("members add" in note and "without --join" in note for note in notes)
+        with pytest.raises(StorageError, match="never had a leader, give it a new --data-dir"):
+            server("n2", "n2")
+        with server("n2", "new-n2"), server("n3", "new-n3"), Client(cluster, timeout=PATIENCE) as client:
+            assert "members add" not in status(say, cluster)[1]
+            n1.node.expire_election_timer()
+            assert client.execute(b"count") == b"1"
+    assert [line[:2] for line in caplog.messages if "`members add`, and does not vote" in line] == ["n2", "n3"]
+
+
+def test_a_member_that_restarts_with_join_does_not_say_that_it_waits(tmp_path, say, caplog):
+    with grown_to_three(tmp_path) as (cluster, _, _):
+        caplog.set_level("INFO")
+    with joining(tmp_path / "n2", "n2", cluster["n2"]):
+        assert "members add" not in status(say, {"n2": cluster["n2"]})[1] + caplog.text
 
 
 @pytest.mark.parametrize("listed_at", ["a free port", "n1"])

@@ -13,8 +13,11 @@ from raft_threads.server.client.one_cluster import other_clusters
 from raft_threads.server.client.server_reports import ServerReport, ask_each, ask_server
 from raft_threads.server.network.addresses import Address, parse_address, parse_cluster
 from raft_threads.server.network.client_messages import MembersReply, MembersRequest, Refusal
-from raft_threads.server.network.connection import CannotConnect, Connect, ConnectionLost
+from raft_threads.server.network.connection import CannotConnect, Connect, Connection, ConnectionLost
 from raft_threads.server.system.runtime import Runtime
+
+# The end of the note on a server that waits to be added, if no leader has answered.
+NEEDS_A_LEADER = "that needs a leader, so a cluster's first servers start without --join"
 
 
 class ClusterStatus:
@@ -27,6 +30,8 @@ class ClusterStatus:
         self._step_timeout = min(timeout / 3, LONGEST_ATTEMPT_TIMEOUT)
         # By server: why it gave no status, if it is not simply down.
         self._problems: dict[str, str] = {}
+        # The addresses of servers that know no members. A cluster's first servers know each other from the start.
+        self._without_members: set[str] = set()
 
     def collect(self) -> tuple[list[ServerReport], list[str]]:
         """Return a report for each server, and a line for everything that the reports can't show."""
@@ -38,9 +43,15 @@ class ClusterStatus:
         return list(reports.values()), [note for note in notes if note]
 
     def _ask(self, servers: Mapping[str, Address]) -> dict[str, ServerReport]:
-        reports, problems = ask_each(servers, self._connect, self._step_timeout, self._runtime)
+        reports, problems = ask_each(servers, self._connect_and_note_members, self._step_timeout, self._runtime)
         self._problems.update(problems)
         return reports
+
+    def _connect_and_note_members(self, address: Address, timeout: float) -> Connection:
+        connection = self._connect(address, timeout)
+        if connection.welcome is not None and connection.welcome.members == ():
+            self._without_members.add(str(address))
+        return connection
 
     def _members(self, reports: list[ServerReport]) -> dict[str, Address]:
         """Return the members, as the leader knows them; none if no leader answers, or there are two clusters."""
@@ -91,8 +102,11 @@ class ClusterStatus:
             return f"the server at {report.address} is {report.status.id}, not {report.id}; correct --cluster"
         if report.status.role == "stopped":
             return f"{report.id} has stopped after a failure; its log says why"
+        add_it = f"{report.id} is not a member yet; add it with `members add {report.id}={report.address}`"
         if members and report.id not in members:
-            return f"{report.id} is not a member yet; add it with `members add {report.id}={report.address}`"
+            return add_it
+        if not members and report.address in self._without_members and _waits_to_be_added(report):
+            return f"{add_it}; {NEEDS_A_LEADER}"
         if report.id in self._listed and report.address != str(self._listed[report.id]):
             return f"{report.id} is at {report.address}, not at {self._listed[report.id]}; correct --cluster"
         return None

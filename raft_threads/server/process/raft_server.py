@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from functools import partial
@@ -9,6 +10,7 @@ from operator import attrgetter
 from typing import Any, Callable, Optional, TypeVar
 
 from raft_threads.configuration import Configuration, Member
+from raft_threads.membership import waits_to_be_added
 from raft_threads.server.events.events import Observer
 from raft_threads.server.network.addresses import Address
 from raft_threads.server.network.call_arguments import check_key, checked_servers
@@ -31,6 +33,9 @@ from raft_threads.server.system.runtime import Runtime
 from raft_threads.state_machine import KeyValueStore, StateMachine
 from raft_threads.timing import Timing
 
+logger = logging.getLogger(__name__)
+
+_WAITS = "waits for `members add`, and does not vote until then; a cluster's first servers start without --join"
 _Server = TypeVar("_Server", bound="RaftServer")
 
 
@@ -124,8 +129,11 @@ class RaftServer:
         with self._fork_guard.starting_or_stopping:
             with self.node.monitor.lock:
                 self.node.check_that_it_is_new()
+                is_waiting = waits_to_be_added(self.node.state)
             self._fork_guard.claim(self)
             warn_if_used_before(self.id, self._state_machine)
+            if is_waiting:
+                logger.info("%s %s", self.id, _WAITS)
             try:
                 self.node.start()
                 with self.node.monitor.lock:

@@ -35,7 +35,10 @@ def refuse_other_servers(server: str, identity: ClusterIdentity, log: Log, given
     if log.configuration_index or theirs == set(ours):
         return []
     if not ours:
-        advice = "it is waiting to be added to a cluster; start it with --join"
+        advice = (
+            "it is waiting to be added to a cluster; start it with --join. Or, if it is one of the first servers of a "
+            "cluster that has never had a leader, give it a new --data-dir"
+        )
     elif ours == (server,) and theirs:
         # The first list may have been too short. Then the other servers have a cluster without this one.
         advice = (
