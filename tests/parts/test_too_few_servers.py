@@ -24,7 +24,7 @@ from raft_threads.server.network.client_messages import (
     ServerStatus,
     StatusRequest,
 )
-from raft_threads.server.network.connection import CannotConnect, ConnectionLost
+from raft_threads.server.network.connection import CannotConnect, ConnectionLost, OtherCluster
 from raft_threads.server.process.raft_server import KeyValueServer
 from raft_threads.server.system import platforms
 from raft_threads.server.system.runtime import Runtime
@@ -115,6 +115,16 @@ def test_a_client_learns_only_usable_addresses_of_members_that_it_does_not_list(
         with pytest.raises(NotExecuted, match="we asked 3 servers"):
             client.get("x")
     assert {call.args[2].host for call in connect.call_args_list} == {"outside", "old", "new", "six"}
+
+
+def test_a_client_forgets_a_removed_member_and_skips_one_that_is_now_in_another_cluster(two_rounds):
+    replies = [MembersReply(("n1=one:1", "n2=two:1", "n3=three:1")), *2 * [MembersReply(("n1=one:1", "n3=three:1"))]]
+    leader = Mock(welcome=None, exchange=Mock(side_effect=replies), is_open=lambda: False)
+    down = CannotConnect("it is down")
+    connect = Mock(side_effect=[leader, leader, down, down, OtherCluster("it is a stranger"), leader])
+    with Client(parse_cluster("n1=one:1"), connect=connect, **two_rounds) as client:
+        assert [client.members() for _ in replies] == replies
+    assert [call.args[2].host for call in connect.call_args_list[-3:]] == ["one", "three", "one"]
 
 
 def test_a_leader_that_says_that_it_is_still_working_has_answered(cluster, monkeypatch):

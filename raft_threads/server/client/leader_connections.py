@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from typing import Optional
 
 from raft_threads.server.network.addresses import Address
-from raft_threads.server.network.connection import CannotConnect, Connect, Connection
+from raft_threads.server.network.connection import CannotConnect, Connect, Connection, OtherCluster
 from raft_threads.server.network.dialling import means_down
 from raft_threads.server.system.runtime import Runtime
 
@@ -25,6 +25,8 @@ class LeaderConnections:
         # The servers to ask in turn while no leader is known. Clients begin with a random one (§8).
         self._round = list(servers)
         self._position = int(runtime.random.random() * len(self._round))
+        # Those in the round that we know only from the latest list of members.
+        self._other_members: list[Address] = []
         self._leader: Optional[Address] = None
         self._idle: list[Connection] = []  # to the leader
         self._closed = False
@@ -39,6 +41,16 @@ class LeaderConnections:
         with self._lock:
             if server not in self._round:
                 self._round.append(server)
+            elif server in self._other_members:
+                self._other_members.remove(server)
+
+    def learn_members(self, members: Iterable[Address]) -> None:
+        """Add `members`, in place of those of the last call, which may have been removed since (§6)."""
+        with self._lock:
+            kept = [server for server in self._round if server not in self._other_members]
+            self._other_members = [server for server in members if server not in kept]
+            self._round = kept + self._other_members
+            self._position %= len(self._round)
 
     def take(
         self, hint: Optional[Address], timeout: float, asked: Optional[dict[Address, bool]] = None
@@ -51,6 +63,7 @@ class LeaderConnections:
         with self._lock:
             address = hint or self._leader or self._next_in_turn()
             kept = self._kept_connection(address)
+            may_have_left = address in self._other_members
         if asked is not None:
             asked.setdefault(address, False)
         if kept is not None:
@@ -61,6 +74,8 @@ class LeaderConnections:
             if asked is not None and means_down(error.__cause__):
                 asked[address] = False  # it is down now, even if it has answered before
             self.did_not_lead(address, None)
+            if may_have_left and isinstance(error, OtherCluster):  # the client's list is not wrong, so try the others
+                raise CannotConnect(f"the server at {address} now belongs to another cluster") from error
             raise
         return address, connection
 

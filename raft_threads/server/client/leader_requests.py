@@ -234,28 +234,32 @@ class LeaderRequests:
 
         If the one that this client knows is the `sender` of the rejection, then the client's list is wrong.
         """
-        told = self._learn_address(refusal.leader_id, refusal.leader_address or "")
+        told = _usable_address(refusal.leader_address or "")
+        if told is not None:
+            self._server_at.setdefault(told, refusal.leader_id or str(told))
+            self._connections.learn(told)
         listed = self._cluster.get(refusal.leader_id or "")
         return told if listed in (None, sender) else listed
 
     def _learn_members(self, reply: MembersReply) -> None:
         """Remember the members that the client's list lacks, because they may outlive all that it has (§6)."""
+        learned = {}
         for member in (*reply.members, *(reply.new_members or ())):
-            server, _, address = member.partition("=")
-            if server not in self._cluster:  # the client may be unable to reach the address that the servers use
-                self._learn_address(server, address)
+            server, _, text = member.partition("=")
+            # A listed server keeps its address: the client may be unable to reach the one that the servers use.
+            if server not in self._cluster and (address := _usable_address(text)):
+                learned[address] = server
+        self._server_at.update(learned)
+        self._connections.learn_members(learned)
 
-    def _learn_address(self, server: Optional[str], text: str) -> Optional[Address]:
-        """Add the address in `text` to those that we try, and return it; None if no client could connect to it."""
-        try:
-            address = parse_address(text)
-        except ValueError:
-            return None
-        if address.is_everywhere:
-            return None
-        self._server_at.setdefault(address, server or str(address))
-        self._connections.learn(address)
-        return address
+
+def _usable_address(text: str) -> Optional[Address]:
+    """Return the address that a server has sent; None if it is invalid, or no client could connect to it."""
+    try:
+        address = parse_address(text)
+    except ValueError:
+        return None
+    return None if address.is_everywhere else address
 
 
 def _is_working(connect: Connect, runtime: Runtime, address: Address, request: Message, timeout: float) -> bool:
