@@ -142,21 +142,22 @@ def test_leaving_the_debugger_during_that_search_ends_the_check(say, monkeypatch
     assert "stopped in the debugger" in say("run_demo.py exercise check .").err
 
 
+MOVES_BOTH = SOLVED.replace("match = request.prev_log_index + len(request.entries)", "match = me.log.last_index")
+COUNTS_ITSELF = SOLVED.replace("for server in me.servers)", "for server in me.peers) + 1")
+
+
 @pytest.mark.parametrize(
-    "text, function",
+    "text, function, says",
     [
-        (NEVER_GRANTS, "request_vote"),
-        (SOLVED.replace(MATCH, "me.log.last_index"), LEARNS),
-        pytest.param(
-            SOLVED.replace("match = request.prev_log_index + len(request.entries)", "match = me.log.last_index"),
-            LEARNS,
-            marks=pytest.mark.soak,
-        ),
+        (NEVER_GRANTS, "request_vote", "so n2 gets the vote"),
+        (SOLVED.replace(MATCH, "me.log.last_index"), LEARNS, "only up to the request's last entry"),
+        pytest.param(MOVES_BOTH, LEARNS, "its match_index must be 1", marks=pytest.mark.soak),
+        pytest.param(COUNTS_ITSELF, "advance_commit_index", "its own disk", marks=pytest.mark.soak),
     ],
-    ids=["no return True", "match_index from our own log", "next_index, too"],
+    ids=["no return True", "match_index from our own log", "next_index, too", "the leader always counts"],
 )
-def test_the_small_case_is_shown_below_the_run(blames, text, function):
-    assert re.search(f"The whole run: .* this call of {function}: .* With our", blames(text, function))
+def test_the_small_case_is_shown_below_the_run(blames, text, function, says):
+    assert re.search(f"The whole run: .* this call of {function}: .*{says}.* With our", blames(text, function))
 
 
 @pytest.mark.soak

@@ -80,18 +80,31 @@ def test_a_wrong_vote_is_traced_to_the_thread_that_made_its_request_under_a_seco
     assert report.rules == ["T2"] and "sees a candidate" in "\n".join(report.lines())
 
 
+# The rule to read, and the lines in place of the wait in `ask_for_votes`. The first three are in the default tests.
+WRONG_WAITS = {
+    "if for while, and a print": ("T5", f"if not {IS_DUE}:", "    self.changed.wait()", PRINTS),
+    "if for while, and a timeout": ("T5", f"if not {IS_DUE}:", "    self.changed.wait(0.1)"),
+    "a check that is ignored": ("F2.Candidates.1.4", "self.changed.wait_for(lambda: self.state.votes, 0.1)"),
+    "if for while": ("T5", f"if not {IS_DUE}:", "    self.changed.wait()"),
+    "a wrong loop": (
+        "F2.Candidates.1.4",
+        "while not self.state.current_term:",
+        "    self.changed.wait()",
+        f"    {PRINTS}",
+    ),
+    "a wrong check below": (
+        "F2.Candidates.1.4",
+        "self.changed.wait(0.1)",
+        "if self.state.role is Role.LEADER: continue",
+    ),
+}
+
+
 @pytest.mark.parametrize(
-    "lines, rule",
-    [
-        ([f"if not {IS_DUE}:", "    self.changed.wait()"], "T5"),
-        ([f"if not {IS_DUE}:", "    self.changed.wait()", PRINTS], "T5"),
-        ([f"if not {IS_DUE}:", "    self.changed.wait(0.1)"], "T5"),
-        (["while not self.state.current_term:", "    self.changed.wait()", f"    {PRINTS}"], "F2.Candidates.1.4"),
-        (["self.changed.wait_for(lambda: self.state.votes, 0.1)"], "F2.Candidates.1.4"),
-    ],
-    ids=["if for while", "and a print", "and a timeout", "a loop with a wrong check", "a check that is ignored"],
+    "name", [*list(WRONG_WAITS)[:3], *(pytest.param(each, marks=pytest.mark.soak) for each in list(WRONG_WAITS)[3:])]
 )
-def test_a_request_of_a_server_that_is_not_a_candidate_is_traced_to_the_thread_that_made_it(lines, rule):
+def test_a_request_of_a_server_that_is_not_a_candidate_is_traced_to_the_thread_that_made_it(name):
+    rule, *lines = WRONG_WAITS[name]
     wrong = program(FIRST, WAITS, NEXT_LINE.join(lines))
     report = next(report for seed in range(32) if (report := report_on(wrong, seed)).caption)
     voter, _, _, sender, *_ = report.caption.replace(",", "").split()

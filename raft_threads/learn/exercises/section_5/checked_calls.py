@@ -296,5 +296,8 @@ def wrong_index(leader: Server, before: dict[str, int]) -> str:
         if match < before.get(peer, 0):
             return f"lowers me.match_index[{peer!r}] from {before[peer]} to {match}"
         if index <= match > before.get(peer, 0):
-            return f"sets me.match_index[{peer!r}] to {match}, but leaves me.next_index[{peer!r}] at {index}"
+            return (
+                f"sets me.match_index[{peer!r}] to {match}, but leaves me.next_index[{peer!r}] at {index} "
+                "(a success proves a match only up to the request's last entry, and next_index comes after that)"
+            )
     return ""

@@ -177,7 +177,10 @@ def _is_up_to_date(me: Box, request: RequestVote) -> bool:
 def advance_commit_index(me: Box, now: Box, result: None) -> Unmet:
     allowed = [n for n in on_a_majority(me) if n > me.commit_index]  # Fig. 2 doesn't ask for the highest one
     if now.commit_index not in (me.commit_index, *allowed):
-        yield "F2.Leaders.4: a leader may commit only an entry of its own term that a majority stores (Fig. 8)."
+        yield (
+            "F2.Leaders.4: a leader may commit only an entry of its own term that a majority stores (Fig. 8). "
+            "It counts itself only for what its own disk stores: me.match_index[me.id]."
+        )
     elif now.commit_index == me.commit_index and allowed and allowed[0] <= me.match_index["n1"]:
         # Only the dissertation lets a leader commit before its own disk is done, so it may wait for that.
         yield f"F2.Leaders.4: a majority stores entry {allowed[-1]}, which is of n1's term, so n1 must commit it."

@@ -310,9 +310,12 @@ def _reads_above(request: Step, own: list[int]) -> list[int]:
 
 
 def _checks_again(since_wait: Sequence[Step], request: Step, sources: Mapping[str, Sequence[str]]) -> bool:
-    """Return whether a thread went back after a wait to read the state, or left a loop on its way to `request`."""
+    """Return whether a thread has gone back, passed an `if`, or left a loop, between a wait and `request`."""
     wait, *later = since_wait
-    if not wait.lines or any(step.kind == kind.READ and step.lines <= wait.lines for step in later):
+    reads = [step.lines for step in later if step.kind == kind.READ]
+    if not wait.lines or any(lines <= wait.lines for lines in reads):
+        return True
+    if any(sources[file][number - 1].lstrip().startswith("if ") for *_, (file, number) in reads):
         return True
     # A check of a field that we don't watch, such as `votes`, leaves no step.
     file, number = wait.lines[-1]
