@@ -114,7 +114,9 @@ def test_a_client_learns_only_usable_addresses_of_members_that_it_does_not_list(
         connect.side_effect = CannotConnect("it is down")
         with pytest.raises(NotExecuted, match="we asked 3 servers"):
             client.get("x")
-    assert {call.args[2].host for call in connect.call_args_list} == {"outside", "old", "new", "six"}
+    hosts = [call.args[2].host for call in connect.call_args_list]
+    assert set(hosts) == {"outside", "old", "new", "six"}
+    assert all("outside" in pair for pair in zip(hosts, hosts[1:])), "a listed server waits for one silent one at most"
 
 
 def test_a_client_forgets_a_removed_member_and_skips_one_that_is_now_in_another_cluster(two_rounds):

@@ -114,6 +114,11 @@ class LeaderConnections:
             if address == self._leader:
                 self._hang_up()
                 self._leader = None
+            # Several silent members in a row could use up a call's time while a listed server leads. So start over.
+            if connection is None and address in self._other_members:
+                self._round.remove(address)
+                self._round.append(address)
+                self._position = 0
 
     def close(self) -> None:
         """Close all connections. Those in use stay open until a thread gives them back."""
