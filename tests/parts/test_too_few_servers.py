@@ -114,9 +114,7 @@ def test_a_client_learns_only_usable_addresses_of_members_that_it_does_not_list(
         connect.side_effect = CannotConnect("it is down")
         with pytest.raises(NotExecuted, match="we asked 3 servers"):
             client.get("x")
-    hosts = [call.args[2].host for call in connect.call_args_list]
-    assert set(hosts) == {"outside", "old", "new", "six"}
-    assert all("outside" in pair for pair in zip(hosts, hosts[1:])), "a listed server waits for one silent one at most"
+    assert {call.args[2].host for call in connect.call_args_list} == {"outside", "old", "new", "six"}
 
 
 def test_a_client_forgets_a_removed_member_and_skips_one_that_is_now_in_another_cluster(two_rounds):
@@ -127,6 +125,25 @@ def test_a_client_forgets_a_removed_member_and_skips_one_that_is_now_in_another_
     with Client(parse_cluster("n1=one:1"), connect=connect, **two_rounds) as client:
         assert [client.members() for _ in replies] == replies
     assert [call.args[2].host for call in connect.call_args_list[-3:]] == ["one", "three", "one"]
+
+
+@pytest.mark.parametrize("silent, leads", [("n2 n3 n4 n5", "n1"), ("n1 n2", "n3")])
+def test_silent_members_do_not_use_up_the_default_timeout(silent, leads):
+    """The client lists only n1. Servers that are not silent refuse its connections, until one of them leads."""
+    members = MembersReply(tuple(f"n{number}=n{number}:1" for number in range(1, 6)))
+    leader = Mock(welcome=None, exchange=Mock(return_value=members), is_open=lambda: False)
+    waits = []
+    clock = Mock(monotonic=lambda: sum(waits), sleep=waits.append)
+
+    def connect(hello, key, address, timeout):
+        if not leader.exchange.called or (address.host == leads and sum(waits) > 0.5):
+            return leader
+        clock.sleep(timeout if address.host in silent else 0)
+        raise CannotConnect("it is down")
+
+    with Client(parse_cluster("n1=n1:1"), connect=connect, runtime=Runtime(time=clock)) as client:
+        assert client.members() == client.members()
+    assert sum(waits) <= 2
 
 
 def test_a_leader_that_says_that_it_is_still_working_has_answered(cluster, monkeypatch):

@@ -21,6 +21,7 @@ class LeaderConnections:
     def __init__(self, servers: Iterable[Address], connect: Connect, runtime: Runtime) -> None:
         """Begin with `servers`, at least one. `connect` opens a connection to one of them."""
         self._connect = connect
+        self._time = runtime.time
         self._lock = runtime.threading.Lock()  # guards all below
         # The servers to ask in turn while no leader is known. Clients begin with a random one (§8).
         self._round = list(servers)
@@ -68,16 +69,30 @@ class LeaderConnections:
             asked.setdefault(address, False)
         if kept is not None:
             return address, kept
+        began = self._time.monotonic()
         try:
             connection = self._connect(address, timeout)
         except CannotConnect as error:
             if asked is not None and means_down(error.__cause__):
                 asked[address] = False  # it is down now, even if it has answered before
             self.did_not_lead(address, None)
+            if self._time.monotonic() - began > timeout / 2:
+                self._ask_last(address)
             if may_have_left and isinstance(error, OtherCluster):  # the client's list is not wrong, so try the others
                 raise CannotConnect(f"the server at {address} now belongs to another cluster") from error
             raise
         return address, connection
+
+    def _ask_last(self, silent: Address) -> None:
+        """Start a new round that ends with `silent`, if we know more members than the client has listed.
+
+        Otherwise several silent members in a row could use up a call's time, while a listed server leads.
+        """
+        with self._lock:
+            if self._other_members and silent in self._round:
+                self._round.remove(silent)
+                self._round.append(silent)
+                self._position = 0
 
     def _next_in_turn(self) -> Address:
         """Return the next server in turn. Called with the lock held."""
@@ -114,11 +129,6 @@ class LeaderConnections:
             if address == self._leader:
                 self._hang_up()
                 self._leader = None
-            # Several silent members in a row could use up a call's time while a listed server leads. So start over.
-            if connection is None and address in self._other_members:
-                self._round.remove(address)
-                self._round.append(address)
-                self._position = 0
 
     def close(self) -> None:
         """Close all connections. Those in use stay open until a thread gives them back."""
