@@ -86,7 +86,7 @@ class Terminal:
         send_when_it_waits(self._process, number)
 
     def interrupt_prompt(self, answer: str) -> None:
-        """Press Ctrl-C until `answer` is printed. Just after a prompt appears, CPython may not notice a signal yet."""
+        """Press Ctrl-C until `answer` is printed. Just after a prompt or a key appears, CPython may overlook it."""
         deadline = time.monotonic() + PATIENCE
         while answer not in self.text[self._seen :]:
             assert time.monotonic() < deadline, f"{answer!r} does not come after:\n{self.text}"
