@@ -138,7 +138,12 @@ class LeaderRequests:
                 if answer.final or (final and answer.outcome is Outcome.FAILED):
                     raise no_result(problem, doubt) from answer
             failures += 1
-            self.back_off(failures, deadline, self._with_who_answered(problem, seen), doubt)
+            try:
+                self.back_off(failures, deadline, self._with_who_answered(problem, seen), doubt)
+            except NoResult:
+                met_silence = timeouts > 0 or deadline.remaining() <= 0
+                self._connections.call_timed_out(seen.asked, met_silence)
+                raise
 
     def _with_who_answered(self, problem: str, seen: _Seen) -> str:
         """Return `problem`, with a hint if the call has found neither a leader nor the cause of its failure."""
@@ -184,9 +189,10 @@ class LeaderRequests:
         """Ask one server. `stretch` multiplies the times after which we try another one. Raises _NoAnswer."""
         began = self._time.monotonic()
         to_connect = min(stretch, LONGEST_ATTEMPT_TIMEOUT / ATTEMPT_TIMEOUT) * CONNECT_TIMEOUT
-        to_connect = max(0.01, min(to_connect, deadline.remaining()))
+        time_left = max(0.01, deadline.remaining())
+        to_connect = max(0.01, min(to_connect, time_left))
         try:
-            address, connection = self._connections.take(hint, to_connect, seen.asked)
+            address, connection = self._connections.take(hint, to_connect, seen.asked, time_left)
         except CannotConnect as error:
             raise _NoAnswer(Outcome.NOT_LEADER, str(error), final=isinstance(error, OtherCluster)) from error
         timeout = max(0.01, min(deadline.remaining(), LONGEST_REQUEST_TIMEOUT))
