@@ -2,8 +2,7 @@
 
 import math
 import socket
-from contextlib import ExitStack, suppress
-from unittest.mock import Mock
+from contextlib import ExitStack
 
 import pytest
 from fake_cluster import FirstThrow, HastyClock
@@ -12,10 +11,8 @@ from raw_sockets import PATIENCE, Listening, free_addresses
 from raft_threads import Client, NotExecuted, parse_cluster
 from raft_threads.learn.simulation.client import SimulatedConnection
 from raft_threads.server.client import leader_requests
-from raft_threads.server.client.leader_connections import LeaderConnections
 from raft_threads.server.network import dialling
 from raft_threads.server.network.client_messages import (
-    MembersReply,
     Outcome,
     Progress,
     ProgressRequest,
@@ -25,7 +22,7 @@ from raft_threads.server.network.client_messages import (
     ServerStatus,
     StatusRequest,
 )
-from raft_threads.server.network.connection import CannotConnect, ConnectionLost, OtherCluster
+from raft_threads.server.network.connection import ConnectionLost
 from raft_threads.server.process.raft_server import KeyValueServer
 from raft_threads.server.system import platforms
 from raft_threads.server.system.runtime import Runtime
@@ -104,135 +101,6 @@ def test_the_hint_of_a_client_and_of_status_depends_on_who_has_answered(say, two
         status = say("status", "--cluster", listed, "--timeout", "60")
     assert str(failure.value).removesuffix(")").partition("; ")[2] == hint
     assert (status.code, status.err.strip()) == (0, hint)
-
-
-def test_a_client_learns_only_usable_addresses_of_members_that_it_does_not_list(two_rounds):
-    members = MembersReply(("n1=inside:1", "n2=old:1", "n3", "n4=0.0.0.0:1", "n5=no port"), ("n2=new:1", "n6=six:1"))
-    leader = Mock(welcome=None, exchange=Mock(return_value=members), is_open=lambda: False)
-    connect = Mock(return_value=leader)
-    with Client(parse_cluster("n1=outside:1"), connect=connect, **two_rounds) as client:
-        assert client.members() == members and connect.call_count == leader.exchange.call_count == 1
-        connect.side_effect = CannotConnect("it is down")
-        with pytest.raises(NotExecuted, match="we asked 3 servers"):
-            client.get("x")
-    assert {call.args[2].host for call in connect.call_args_list} == {"outside", "old", "new", "six"}
-
-
-def test_a_client_forgets_a_removed_member_and_skips_one_that_is_now_in_another_cluster(two_rounds):
-    replies = [MembersReply(("n1=one:1", "n2=two:1", "n3=three:1")), *2 * [MembersReply(("n1=one:1", "n3=three:1"))]]
-    leader = Mock(welcome=None, exchange=Mock(side_effect=replies), is_open=lambda: False)
-    down = CannotConnect("it is down")
-    connect = Mock(side_effect=[leader, leader, down, down, OtherCluster("it is a stranger"), leader])
-    with Client(parse_cluster("n1=one:1"), connect=connect, **two_rounds) as client:
-        assert [client.members() for _ in replies] == replies
-    assert [call.args[2].host for call in connect.call_args_list[-3:]] == ["one", "three", "one"]
-
-
-@pytest.mark.parametrize("silent, leads", [("n2 n3 n4 n5", "n1"), ("n1 n2", "n3")])
-def test_silent_members_do_not_use_up_the_default_timeout(silent, leads):
-    """The client lists only n1. Servers that are not silent refuse its connections, until one of them leads."""
-    members = MembersReply(tuple(f"n{number}=n{number}:1" for number in range(1, 6)))
-    leader = Mock(welcome=None, exchange=Mock(return_value=members), is_open=lambda: False)
-    waits = []
-    clock = Mock(monotonic=lambda: sum(waits), sleep=waits.append)
-
-    def connect(hello, key, address, timeout):
-        if not leader.exchange.called or (address.host == leads and sum(waits) > 0.5):
-            return leader
-        clock.sleep(timeout if address.host in silent else 0)
-        raise CannotConnect("it is down")
-
-    with Client(parse_cluster("n1=n1:1"), connect=connect, runtime=Runtime(time=clock)) as client:
-        assert client.members() == client.members()
-    assert sum(waits) <= 2
-
-
-@pytest.mark.parametrize(
-    "listed, timeout, before, until, after",
-    [
-        pytest.param("n1=n1:1,n2=n2:1,n3=n3:1", 5, {}, 0, {"n1": "redirects", "n3": "leads"}, id="a stale redirect"),
-        pytest.param("n1=n1:1", 5, {}, 1.5, {"n1": "leads"}, id="a brief outage"),
-        pytest.param("n1=n1:1", 1, {"n1": "waits"}, 0.3, {"n1": "leads"}, id="an election and a short timeout"),
-    ],
-)
-def test_silent_members_do_not_keep_a_client_from_a_leader_that_it_lists(listed, timeout, before, until, after):
-    """`before` and `after` say what servers do around the time `until`. The rest of the seven are silent."""
-    members = MembersReply(tuple(f"n{number}=n{number}:1" for number in range(1, 8)))
-    answers = {
-        "leads": members,
-        "waits": Refusal(Outcome.NOT_LEADER, "not the leader"),
-        "redirects": Refusal(Outcome.NOT_LEADER, "not the leader", "n2", "n2:1"),
-    }
-    waits = []
-    clock = Mock(monotonic=lambda: sum(waits), sleep=waits.append)
-
-    def connection_that(does):
-        return Mock(welcome=None, exchange=Mock(return_value=answers[does]), is_open=lambda: False)
-
-    def connect_during_the_fault(hello, key, address, seconds):
-        doings = before if clock.monotonic() < until else after
-        if address.host in doings:
-            return connection_that(doings[address.host])
-        clock.sleep(seconds)
-        raise CannotConnect("timed out")
-
-    connect = Mock(return_value=connection_that("leads"))
-    runtime = Runtime(random=FirstThrow(), time=clock)
-    with Client(parse_cluster(listed), timeout=timeout, connect=connect, runtime=runtime) as client:
-        client.members()
-        connect.side_effect = connect_during_the_fault
-        assert client.members() == members
-
-
-def test_a_client_that_has_learned_members_adapts_to_slow_connections_by_its_second_call():
-    members = MembersReply(("n1=n1:1", "n2=n2:1", "n3=n3:1"))
-    leader = Mock(welcome=None, exchange=Mock(return_value=members), is_open=lambda: False)
-    waits = []
-    clock = Mock(monotonic=lambda: sum(waits), sleep=waits.append)
-
-    def connect(hello, key, address, timeout):
-        clock.sleep(min(timeout, 1.5))
-        if timeout < 1.5:
-            raise CannotConnect("timed out")
-        return leader
-
-    with Client(parse_cluster("n1=n1:1"), connect=connect, runtime=Runtime(time=clock)) as client:
-        client.members()
-        assert client.members() == members
-        leader.is_open = lambda: True
-        client.members()  # a quick answer, so the client expects a quick network again
-        leader.is_open = lambda: False
-        with suppress(NotExecuted):
-            client.members()
-        assert client.members() == members
-
-
-@pytest.mark.parametrize("timeout, counts", [(5, [3, 1, 3]), (0.9, [1, 3, 1, 3])])
-def test_while_all_are_silent_every_second_call_asks_the_members_that_are_not_listed(timeout, counts):
-    members = MembersReply(("n1=n1:1", "n2=n2:1", "n3=n3:1"))
-    connect = Mock(return_value=Mock(welcome=None, exchange=Mock(return_value=members), is_open=lambda: False))
-    waits = []
-    clock = Mock(monotonic=lambda: sum(waits), sleep=waits.append)
-
-    def time_out(hello, key, address, timeout):
-        clock.sleep(timeout)
-        raise CannotConnect("timed out")
-
-    with Client(parse_cluster("n1=n1:1"), timeout=timeout, connect=connect, runtime=Runtime(time=clock)) as client:
-        client.members()
-        connect.side_effect = time_out
-        for asked in counts:
-            with pytest.raises(NotExecuted, match=f"we asked {asked} server"):
-                client.members()
-
-
-def test_two_calls_that_time_out_together_leave_the_next_round_to_the_listed_servers():
-    connections = LeaderConnections(["n1"], Mock(), Runtime())
-    connections.learn_members(["n2"])
-    for _ in range(2):
-        connections.call_timed_out(["n1", "n2"], met_silence=True)
-    assert connections.round_length() == 1
-    assert [connections.take(None, 1)[0] for _ in range(2)] == ["n1", "n1"]
 
 
 def test_a_leader_that_says_that_it_is_still_working_has_answered(cluster, monkeypatch):

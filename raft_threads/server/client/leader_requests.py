@@ -7,10 +7,10 @@ depends on what a second execution would do (`Repeating`).
 from __future__ import annotations
 
 from collections.abc import Mapping
-from contextlib import closing
+from contextlib import closing, suppress
 from enum import Enum
 from functools import partial
-from typing import Callable, Optional, TypeVar
+from typing import Any, Callable, Optional, TypeVar
 
 from raft_threads.server.client.leader_connections import LeaderConnections
 from raft_threads.server.network.addresses import Address, parse_address
@@ -19,6 +19,7 @@ from raft_threads.server.network.client_messages import (
     MACHINE_FAILED,
     ErrorReply,
     MembersReply,
+    MembersRequest,
     NoResult,
     NotExecuted,
     Outcome,
@@ -92,6 +93,9 @@ class LeaderRequests:
         # Whose address each one is. A server may have two: localhost in our list, and 127.0.0.1 in a redirect.
         self._server_at = {address: server for server, address in cluster.items()}
         self._connections = LeaderConnections(cluster.values(), connect, runtime)
+        # The members that `cluster` lacks, and the thread that last asked each. No lock: a race only asks one twice.
+        self._unlisted: set[Address] = set()
+        self._askers: dict[Address, Any] = {}
         self._connect = connect
         self._runtime = runtime
         self._time = runtime.time
@@ -138,19 +142,17 @@ class LeaderRequests:
                 if answer.final or (final and answer.outcome is Outcome.FAILED):
                     raise no_result(problem, doubt) from answer
             failures += 1
-            try:
-                self.back_off(failures, deadline, self._with_who_answered(problem, seen), doubt)
-            except NoResult:
-                met_silence = timeouts > 0 or deadline.remaining() <= 0
-                self._connections.call_timed_out(seen.asked, met_silence)
-                raise
+            if hint is None:
+                self._look_among_unlisted(deadline, seen)
+            self.back_off(failures, deadline, self._with_who_answered(problem, seen), doubt)
 
     def _with_who_answered(self, problem: str, seen: _Seen) -> str:
         """Return `problem`, with a hint if the call has found neither a leader nor the cause of its failure."""
         if seen.leader_answered or seen.knows_cause:
             return problem
-        asked = {self._server_at.get(address, address) for address in seen.asked}
-        answered = {self._server_at.get(address, address) for address in seen.asked if seen.asked[address]}
+        so_far = seen.asked.copy()  # the threads that ask unlisted members add to it
+        asked = {self._server_at.get(address, address) for address in so_far}
+        answered = {self._server_at.get(address, address) for address in so_far if so_far[address]}
         return f"{problem}; {how_many_answered(len(answered), len(asked))}"
 
     def _stretch_after(self, timeouts: int, seconds: float) -> float:
@@ -189,10 +191,9 @@ class LeaderRequests:
         """Ask one server. `stretch` multiplies the times after which we try another one. Raises _NoAnswer."""
         began = self._time.monotonic()
         to_connect = min(stretch, LONGEST_ATTEMPT_TIMEOUT / ATTEMPT_TIMEOUT) * CONNECT_TIMEOUT
-        time_left = max(0.01, deadline.remaining())
-        to_connect = max(0.01, min(to_connect, time_left))
+        to_connect = max(0.01, min(to_connect, deadline.remaining()))
         try:
-            address, connection = self._connections.take(hint, to_connect, seen.asked, time_left)
+            address, connection = self._connections.take(hint, to_connect, seen.asked)
         except CannotConnect as error:
             raise _NoAnswer(Outcome.NOT_LEADER, str(error), final=isinstance(error, OtherCluster)) from error
         timeout = max(0.01, min(deadline.remaining(), LONGEST_REQUEST_TIMEOUT))
@@ -240,12 +241,18 @@ class LeaderRequests:
 
         If the one that this client knows is the `sender` of the rejection, then the client's list is wrong.
         """
-        told = _usable_address(refusal.leader_address or "")
+        told = self._leader_in(refusal)
         if told is not None:
-            self._server_at.setdefault(told, refusal.leader_id or str(told))
             self._connections.learn(told)
         listed = self._cluster.get(refusal.leader_id or "")
         return told if listed in (None, sender) else listed
+
+    def _leader_in(self, refusal: Refusal) -> Optional[Address]:
+        """Return the leader's address in `refusal`, if it has a usable one, and note whose address that is."""
+        address = _usable_address(refusal.leader_address or "")
+        if address is not None:
+            self._server_at.setdefault(address, refusal.leader_id or str(address))
+        return address
 
     def _learn_members(self, reply: MembersReply) -> None:
         """Remember the members that the client's list lacks, because they may outlive all that it has (§6)."""
@@ -256,7 +263,43 @@ class LeaderRequests:
             if server not in self._cluster and (address := _usable_address(text)):
                 learned[address] = server
         self._server_at.update(learned)
-        self._connections.learn_members(learned)
+        self._unlisted = set(learned)
+
+    def _look_among_unlisted(self, deadline: Deadline, seen: _Seen) -> None:
+        """Ask the unlisted members who leads, each in a thread that no call waits for.
+
+        They may all be silent, behind a firewall for example, while a listed server leads. Asking them in turn could
+        then use up the call's timeout.
+        """
+        timeout = min(max(CONNECT_TIMEOUT, deadline.timeout / 2), LONGEST_ATTEMPT_TIMEOUT)
+        for member in sorted(self._unlisted.copy()):
+            is_being_asked = member in self._askers and self._askers[member].is_alive()
+            if is_being_asked or self._connections.knows(member):
+                continue
+            ask = partial(self._ask_who_leads, member, timeout, seen)
+            thread = self._runtime.threading.Thread(target=ask, name=f"ask-{member}")
+            with suppress(RuntimeError):  # no thread can start, as in `atexit`; the listed servers may suffice
+                thread.daemon = True
+                thread.start()
+                self._askers[member] = thread
+
+    def _ask_who_leads(self, member: Address, timeout: float, seen: _Seen) -> None:
+        """Send a harmless request that only a leader answers. The call's own request might be executed twice."""
+        try:
+            connection = self._connect(member, timeout)
+            answer = connection.exchange(MembersRequest(), timeout)
+        except (CannotConnect, ConnectionLost):
+            seen.asked[member] = False
+            return
+        seen.asked[member] = True
+        if isinstance(answer, MembersReply) and self._connections.lacks_a_leader():
+            seen.leader_answered = True
+            self._connections.learn(member)
+            self._connections.answered(member, connection)
+            return
+        connection.close()
+        if isinstance(answer, Refusal) and (leader := self._leader_in(answer)):
+            self._unlisted.add(leader)  # another program may have added it
 
 
 def _usable_address(text: str) -> Optional[Address]:
