@@ -194,6 +194,7 @@ def test_first_servers_that_were_started_with_join_say_so_and_can_start_again_wi
             *notes, count = status(say, cluster)[1].splitlines()
         assert [note[:2] for note in notes] == ["n2", "n3"] and "none of them leads" in count
         assert all("members add" in note and "without --join" in note for note in notes)
+        assert all("if the cluster has never had one" in note for note in notes)  # or it might found a second one
         with pytest.raises(StorageError, match="never had a leader, give it a new --data-dir"):
             server("n2", "n2")
         with server("n2", "new-n2"), server("n3", "new-n3"), Client(cluster, timeout=PATIENCE) as client:

@@ -109,7 +109,7 @@ def test_an_unlisted_member_can_name_a_leader_that_was_added_later(servers):
     assert client.query(b"") == b"n8"
 
 
-def test_a_leader_that_is_found_too_late_for_one_call_serves_the_next(servers):
+def test_a_leader_that_is_found_too_late_for_one_call_serves_a_later_one(servers):
     client = servers.client(timeout=0.5)
     servers.now("silent", n2="leads")
     with pytest.raises(NotExecuted):

@@ -17,7 +17,7 @@ from raft_threads.server.network.connection import CannotConnect, Connect, Conne
 from raft_threads.server.system.runtime import Runtime
 
 # The end of the note on a server that waits to be added, if no leader has answered.
-NEEDS_A_LEADER = "that needs a leader, so a cluster's first servers start without --join"
+NEEDS_A_LEADER = "that needs a leader, so if the cluster has never had one, start its first servers without --join"
 
 
 class ClusterStatus:
