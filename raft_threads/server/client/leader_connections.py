@@ -121,3 +121,20 @@ class LeaderConnections:
         for connection in self._idle:
             connection.close()
         self._idle.clear()
+
+
+class Seen:
+    """What one call has seen of the servers. It decides which hint the call's error gets."""
+
+    def __init__(self) -> None:
+        # The addresses that the call has tried, and whether each has answered.
+        self.asked: dict[Address, bool] = {}
+        # Whether a server has accepted the request as leader, even if it had no result in time.
+        self.leader_answered = False
+        # Whether the error to report is that a server turns us away, or that its state machine has failed.
+        self.knows_cause = False
+
+    def note_progress(self, is_working: bool) -> bool:
+        """Return `is_working`. A server that works on our request has accepted it as leader."""
+        self.leader_answered |= is_working
+        return is_working

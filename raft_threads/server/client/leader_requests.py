@@ -7,19 +7,19 @@ depends on what a second execution would do (`Repeating`).
 from __future__ import annotations
 
 from collections.abc import Mapping
-from contextlib import closing, suppress
+from contextlib import closing
 from enum import Enum
 from functools import partial
-from typing import Any, Callable, Optional, TypeVar
+from typing import Callable, Optional, TypeVar
 
-from raft_threads.server.client.leader_connections import LeaderConnections
-from raft_threads.server.network.addresses import Address, parse_address
+from raft_threads.server.client.leader_connections import LeaderConnections, Seen
+from raft_threads.server.client.unlisted_members import UnlistedMembers
+from raft_threads.server.network.addresses import Address
 from raft_threads.server.network.client_messages import (
     LONGEST_REQUEST_TIMEOUT,
     MACHINE_FAILED,
     ErrorReply,
     MembersReply,
-    MembersRequest,
     NoResult,
     NotExecuted,
     Outcome,
@@ -90,12 +90,8 @@ class LeaderRequests:
     def __init__(self, cluster: Mapping[str, Address], connect: Connect, runtime: Runtime) -> None:
         """Look for the leader in `cluster`. `connect` opens a connection to one of its servers."""
         self._cluster = cluster
-        # Whose address each one is. A server may have two: localhost in our list, and 127.0.0.1 in a redirect.
-        self._server_at = {address: server for server, address in cluster.items()}
         self._connections = LeaderConnections(cluster.values(), connect, runtime)
-        # The members that `cluster` lacks, and the thread that last asked each. No lock: a race only asks one twice.
-        self._unlisted: set[Address] = set()
-        self._askers: dict[Address, Any] = {}
+        self._unlisted = UnlistedMembers(cluster, self._connections, connect, runtime)
         self._connect = connect
         self._runtime = runtime
         self._time = runtime.time
@@ -119,7 +115,7 @@ class LeaderRequests:
         doubt: Optional[str] = None
         hint: Optional[Address] = None
         problem = ""
-        seen = _Seen()
+        seen = Seen()
         failures = timeouts = 0
         began = self._time.monotonic()
         while True:
@@ -143,16 +139,16 @@ class LeaderRequests:
                     raise no_result(problem, doubt) from answer
             failures += 1
             if hint is None:
-                self._look_among_unlisted(deadline, seen)
+                self._unlisted.search(_patience_with_unlisted(deadline), seen)
             self.back_off(failures, deadline, self._with_who_answered(problem, seen), doubt)
 
-    def _with_who_answered(self, problem: str, seen: _Seen) -> str:
+    def _with_who_answered(self, problem: str, seen: Seen) -> str:
         """Return `problem`, with a hint if the call has found neither a leader nor the cause of its failure."""
         if seen.leader_answered or seen.knows_cause:
             return problem
         so_far = seen.asked.copy()  # the threads that ask unlisted members add to it
-        asked = {self._server_at.get(address, address) for address in so_far}
-        answered = {self._server_at.get(address, address) for address in so_far if so_far[address]}
+        asked = {self._unlisted.server_at(address) for address in so_far}
+        answered = {self._unlisted.server_at(address) for address in so_far if so_far[address]}
         return f"{problem}; {how_many_answered(len(answered), len(asked))}"
 
     def _stretch_after(self, timeouts: int, seconds: float) -> float:
@@ -186,7 +182,7 @@ class LeaderRequests:
         deadline: Deadline,
         repeating: Repeating,
         stretch: float,
-        seen: _Seen,
+        seen: Seen,
     ) -> M:
         """Ask one server. `stretch` multiplies the times after which we try another one. Raises _NoAnswer."""
         began = self._time.monotonic()
@@ -209,7 +205,7 @@ class LeaderRequests:
             raise _NoAnswer(Outcome.UNKNOWN, f"the server stopped answering: {error}") from error
         seen.asked[address] = True
         if isinstance(answer, MembersReply):
-            self._learn_members(answer)
+            self._unlisted.learn(answer)
         if isinstance(answer, kind):
             self._connections.answered(address, connection)
             enough = 4 * (self._time.monotonic() - began) / ATTEMPT_TIMEOUT  # the next one may take longer
@@ -241,74 +237,16 @@ class LeaderRequests:
 
         If the one that this client knows is the `sender` of the rejection, then the client's list is wrong.
         """
-        told = self._leader_in(refusal)
+        told = self._unlisted.leader_in(refusal)
         if told is not None:
             self._connections.learn(told)
         listed = self._cluster.get(refusal.leader_id or "")
         return told if listed in (None, sender) else listed
 
-    def _leader_in(self, refusal: Refusal) -> Optional[Address]:
-        """Return the leader's address in `refusal`, if it has a usable one, and note whose address that is."""
-        address = _usable_address(refusal.leader_address or "")
-        if address is not None:
-            self._server_at.setdefault(address, refusal.leader_id or str(address))
-        return address
 
-    def _learn_members(self, reply: MembersReply) -> None:
-        """Remember the members that the client's list lacks, because they may outlive all that it has (§6)."""
-        learned = {}
-        for member in (*reply.members, *(reply.new_members or ())):
-            server, _, text = member.partition("=")
-            # A listed server keeps its address: the client may be unable to reach the one that the servers use.
-            if server not in self._cluster and (address := _usable_address(text)):
-                learned[address] = server
-        self._server_at.update(learned)
-        self._unlisted = set(learned)
-
-    def _look_among_unlisted(self, deadline: Deadline, seen: _Seen) -> None:
-        """Ask the unlisted members who leads, each in a thread that no call waits for.
-
-        They may all be silent, behind a firewall for example, while a listed server leads. Asking them in turn could
-        then use up the call's timeout.
-        """
-        timeout = min(max(CONNECT_TIMEOUT, deadline.timeout / 2), LONGEST_ATTEMPT_TIMEOUT)
-        for member in sorted(self._unlisted.copy()):
-            is_being_asked = member in self._askers and self._askers[member].is_alive()
-            if is_being_asked or self._connections.knows(member):
-                continue
-            ask = partial(self._ask_who_leads, member, timeout, seen)
-            thread = self._runtime.threading.Thread(target=ask, name=f"ask-{member}")
-            with suppress(RuntimeError):  # no thread can start, as in `atexit`; the listed servers may suffice
-                thread.daemon = True
-                thread.start()
-                self._askers[member] = thread
-
-    def _ask_who_leads(self, member: Address, timeout: float, seen: _Seen) -> None:
-        """Send a harmless request that only a leader answers. The call's own request might be executed twice."""
-        try:
-            connection = self._connect(member, timeout)
-            answer = connection.exchange(MembersRequest(), timeout)
-        except (CannotConnect, ConnectionLost):
-            seen.asked[member] = False
-            return
-        seen.asked[member] = True
-        if isinstance(answer, MembersReply) and self._connections.lacks_a_leader():
-            seen.leader_answered = True
-            self._connections.learn(member)
-            self._connections.answered(member, connection)
-            return
-        connection.close()
-        if isinstance(answer, Refusal) and (leader := self._leader_in(answer)):
-            self._unlisted.add(leader)  # another program may have added it
-
-
-def _usable_address(text: str) -> Optional[Address]:
-    """Return the address that a server has sent; None if it is invalid, or no client could connect to it."""
-    try:
-        address = parse_address(text)
-    except ValueError:
-        return None
-    return None if address.is_everywhere else address
+def _patience_with_unlisted(deadline: Deadline) -> float:
+    """Return how many seconds to wait for an unlisted member. That costs the call nothing, so it can be long."""
+    return min(max(CONNECT_TIMEOUT, deadline.timeout / 2), LONGEST_ATTEMPT_TIMEOUT)
 
 
 def _is_working(connect: Connect, runtime: Runtime, address: Address, request: Message, timeout: float) -> bool:
@@ -361,23 +299,6 @@ def no_result(text: str, doubt: Optional[str]) -> NoResult:
         if doubt is None
         else OutcomeUnknown(f"{text}; an earlier attempt may have succeeded: {doubt}")
     )
-
-
-class _Seen:
-    """What one call has seen of the servers. It decides which hint the call's error gets."""
-
-    def __init__(self) -> None:
-        # The addresses that the call has tried, and whether each has answered.
-        self.asked: dict[Address, bool] = {}
-        # Whether a server has accepted the request as leader, even if it had no result in time.
-        self.leader_answered = False
-        # Whether the error to report is that a server turns us away, or that its state machine has failed.
-        self.knows_cause = False
-
-    def note_progress(self, is_working: bool) -> bool:
-        """Return `is_working`. A server that works on our request has accepted it as leader."""
-        self.leader_answered |= is_working
-        return is_working
 
 
 class _NoAnswer(Exception):
