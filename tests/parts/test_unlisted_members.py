@@ -1,17 +1,31 @@
 """A client finds a leader among the members that it does not list, and loses no time on the others (§6, §8)."""
 
 import threading
+from contextlib import nullcontext
+from types import SimpleNamespace
 from unittest.mock import Mock
 
 import pytest
 from bare_simulation import simulation
-from fake_cluster import FirstThrow
-from raw_sockets import PATIENCE
+from doubles import NEVER
+from fake_cluster import FirstThrow, HastyClock
+from processes import run_code
+from raw_sockets import PATIENCE, Listening, free_addresses
 
 from raft_threads import Client, NotExecuted, parse_cluster
-from raft_threads.server.network.client_messages import CommandResult, MembersReply, MembersRequest, Outcome, Refusal
-from raft_threads.server.network.connection import CannotConnect, ConnectionLost, OtherCluster
+from raft_threads.server.network.client_messages import (
+    Change,
+    CommandResult,
+    MembersReply,
+    MembersRequest,
+    Outcome,
+    Refusal,
+    Welcome,
+)
+from raft_threads.server.network.connection import CannotConnect, ConnectionLost, OtherCluster, connect
+from raft_threads.server.process.raft_server import KeyValueServer
 from raft_threads.server.system.runtime import Runtime
+from raft_threads.state import Role
 
 SEVEN = MembersReply(tuple(f"n{number}=n{number}:1" for number in range(1, 8)))
 
@@ -22,8 +36,10 @@ class Servers:
     def __init__(self, simulated):
         self.runtime = Runtime(simulated.threading, simulated.time, FirstThrow())
         self.time = simulated.time
+        self.scheduler = simulated.scheduler
         self.members = SEVEN
         self.seconds_to_connect = 0
+        self.welcome = lambda server: None
         self.now(n1="leads")
 
     def now(self, others="down", **doings):
@@ -56,7 +72,7 @@ class Servers:
             hint = () if does == "waits" else (does, f"{does}:1")
             return Refusal(Outcome.NOT_LEADER, "not the leader", *hint)
 
-        return Mock(welcome=None, exchange=exchange, is_open=lambda: self.doings is doings)
+        return Mock(welcome=self.welcome(address.host), exchange=exchange, is_open=lambda: self.doings is doings)
 
 
 @pytest.fixture
@@ -181,3 +197,182 @@ def test_a_silent_member_gets_at_most_one_thread_and_does_not_keep_the_program_a
     for thread in threads:
         thread.join()
     assert [thread.daemon for thread in threads] == ([True] * 6 if threads_can_start else [])
+
+
+def test_members_are_asked_in_an_order_that_does_not_depend_on_the_hash_seed(servers):
+    """Otherwise the seed of a simulation would not replay its run."""
+    simulated = servers.runtime.threading
+    thread = Mock(side_effect=simulated.Thread)
+    recording = SimpleNamespace(Lock=simulated.Lock, Condition=simulated.Condition, Thread=thread)
+    servers.runtime = Runtime(recording, servers.time, FirstThrow())
+    client = servers.client()
+    servers.now(n7="leads")
+    client.query(b"")
+    assert [call.kwargs["name"] for call in thread.call_args_list[:6]] == [f"ask-n{each}:1" for each in range(2, 8)]
+
+
+@pytest.mark.parametrize("last_leader", ["n1", "n2"])
+@pytest.mark.parametrize("n1_at_first", ["down", "n2"], ids=["found by a thread", "found by a redirect"])
+def test_a_removed_member_that_has_led_fails_no_call_when_its_port_serves_another_cluster(
+    servers, n1_at_first, last_leader
+):
+    client = servers.client()
+    servers.now(n1=n1_at_first, n2="leads")
+    assert client.query(b"") == b"n2"
+    servers.now(last_leader, **{last_leader: "leads"})
+    servers.members = MembersReply(SEVEN.members[:1])
+    client.members()
+    servers.now(n2="stranger")
+    servers.scheduler.call_at(int(1e9), lambda: servers.now(n1="leads"))
+    assert client.query(b"") == b"n1"
+
+
+def test_a_listed_server_stays_even_if_it_is_no_member(servers):
+    servers.members = MembersReply(SEVEN.members[:1])
+    client = servers.client("n1=n1:1,n2=n2:1")
+    servers.now(n2="leads")
+    assert client.query(b"") == b"n2"
+
+
+def test_a_client_stays_with_a_leader_whose_new_address_the_members_lack(servers):
+    servers.now(n1="n2", n2="leads")
+    servers.members = MembersReply(("n1=old1:1", "n2=old2:1"))
+    client = servers.client()
+    servers.now(n2="leads")
+    assert client.query(b"") == b"n2" and servers.dialled == ["n2"]
+
+
+def test_forgetting_a_server_does_not_change_whose_turn_it_is(servers):
+    client = servers.client()
+    for leader in ("n2", "n3", "n4"):
+        servers.now(leader, **{leader: "leads"})
+        client.query(b"")
+    servers.now(n2="leads")
+    client.query(b"")
+    servers.members = MembersReply(("n1=n1:1", "n3=n3:1", "n4=n4:1"))
+    client.members()
+    servers.now(n3="leads")
+    assert client.query(b"") == b"n3" and servers.dialled == ["n3"]
+
+
+def welcome_with(cluster_id):
+    """Without an id, it comes too early."""
+    return lambda server: Welcome("raft", server, cluster_id, ("n1", "n2"))
+
+
+def welcome_of_format_2(server):
+    """A cluster that began with that format never gets an id."""
+    return Welcome("raft", server)
+
+
+@pytest.mark.parametrize("n1_at_first", ["leads", "n2"])
+@pytest.mark.parametrize("second_connection", ["comes too early", "fails"])
+def test_without_a_cluster_id_an_unlisted_member_gets_no_command(servers, n1_at_first, second_connection):
+    def too_early(server):
+        if second_connection == "fails" and servers.dialled.count(server) == 2:
+            raise CannotConnect("down")
+        return welcome_with(None)(server)
+
+    servers.now(n1=n1_at_first, n2="leads")
+    servers.welcome = too_early
+    client = servers.client(sessions=False)
+    servers.now(n2="leads")
+    servers.welcome = welcome_with("theirs")
+    with pytest.raises(NotExecuted):
+        client.execute(b"")
+    # Once a listed server has told the id, the search works.
+    servers.now(n1="waits", n3="leads")
+    servers.welcome = welcome_with("ours")
+    assert client.execute(b"") == b"n3"
+
+
+@pytest.mark.parametrize(
+    "ours, theirs",
+    [(welcome_with("ours"), welcome_with(None)), (welcome_of_format_2, welcome_with("theirs"))],
+    ids=["the stranger has no id yet", "our cluster never has one"],
+)
+def test_an_unlisted_member_must_show_the_same_id_as_the_listed_one(servers, ours, theirs):
+    servers.welcome = lambda server: (theirs if server == "n2" else ours)(server)
+    client = servers.client(sessions=False)
+    servers.now(n2="leads")
+    with pytest.raises(NotExecuted):
+        client.execute(b"")
+    servers.now(n2="leads", n3="leads")
+    assert client.execute(b"") == b"n3"
+
+
+class WaitsForTheSearch(HastyClock):
+    def sleep(self, seconds):
+        for thread in threading.enumerate():
+            if thread.name.startswith("ask-"):
+                thread.join()
+        super().sleep(seconds)
+
+
+@pytest.mark.usefixtures("patient_clients")
+@pytest.mark.parametrize("directory", ["n2", "new"])
+def test_a_client_that_came_before_the_first_commit_can_tell_its_member_from_a_stranger(tmp_path, directory):
+    addresses = free_addresses("n1", "n2")
+    listed, added = {"n1": addresses["n1"]}, {"n2": addresses["n2"]}
+    leads, has_connected = threading.Event(), threading.Event()
+
+    def sync(descriptor):
+        if is_running and n1.node.state.role is Role.LEADER:
+            leads.set()
+            has_connected.wait(PATIENCE)
+
+    def connect_and_tell(*how):
+        connection = connect(*how)
+        has_connected.set()
+        return connection
+
+    is_running = False
+    client = Client(listed, timeout=PATIENCE, connect=connect_and_tell, runtime=Runtime(time=WaitsForTheSearch()))
+    with KeyValueServer("n1", listed, tmp_path / "n1", timing=NEVER, sync=sync) as n1:
+        is_running = True
+        with KeyValueServer("n2", added, tmp_path / "n2", timing=NEVER, join=True):
+            n1.node.expire_election_timer()
+            assert leads.wait(PATIENCE)
+            client.change_members(Change.SET, [f"n2={addresses['n2']}"])
+    with client, KeyValueServer("n2", added, tmp_path / directory, timing=NEVER) as n2:
+        n2.node.expire_election_timer()
+        with Client(added, timeout=PATIENCE) as its_own_client:
+            its_own_client.put("x", "before")
+            with nullcontext() if directory == "n2" else pytest.raises(NotExecuted):
+                client.put("x", "after")
+            assert its_own_client.get("x") == ("after" if directory == "n2" else "before")
+
+
+CALLS_AT_EXIT = """
+import sys
+from raft_threads import Client, NotExecuted, parse_cluster
+
+class Farewell:
+    def __init__(self):
+        self.client = Client(parse_cluster(sys.argv[1]), timeout=60)
+        self.client.members()
+        self.client.close()
+        self.client._timeout = 0.1
+        self.wants_status = sys.argv[2] == "status"
+
+    def __del__(self):
+        try:
+            self.client.status() if self.wants_status else self.client.get("x")
+        except (NotExecuted, RuntimeError):
+            print("it failed")
+
+farewell = Farewell()
+"""
+
+
+@pytest.mark.parametrize(
+    "host, call",
+    [("127.0.0.1", "get"), ("localhost", "get"), ("127.0.0.1", "status")],
+    ids=["the search", "the look-up of a name", "status"],
+)
+def test_a_program_ends_even_if_a_call_in_its_last_del_needs_a_thread(host, call):
+    members = MembersReply(tuple(f"{name}={address}" for name, address in free_addresses("n2").items()))
+    no_leader = Refusal(Outcome.NOT_LEADER, "not the leader")
+    with Listening(lambda sender, request: members if request == MembersRequest() else no_leader) as n1:
+        ended = run_code(CALLS_AT_EXIT, f"n1={host}:{n1.address.port}", call)
+    assert (ended.returncode, ended.stdout) == (0, "it failed\n")

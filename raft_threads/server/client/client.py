@@ -99,7 +99,9 @@ class Client:
         one for a repetition of the first (§8).
         """
         self._one_cluster = self._one_cluster.with_new_lock()
-        self._requests = LeaderRequests(self._cluster, self._one_cluster.connect, self._runtime)
+        self._requests = LeaderRequests(
+            self._cluster, self._one_cluster.connect, self._runtime, self._one_cluster.connect_to_unlisted
+        )
         self._session = ClientSession(self._runtime) if self._uses_sessions else None
         self._process: Optional[int] = os.getpid()
 

@@ -7,6 +7,7 @@ tries all servers in turn after the leader has crashed.
 from __future__ import annotations
 
 from collections.abc import Iterable
+from contextlib import suppress
 from typing import Optional
 
 from raft_threads.server.network.addresses import Address
@@ -21,9 +22,10 @@ class LeaderConnections:
     def __init__(self, servers: Iterable[Address], connect: Connect, runtime: Runtime) -> None:
         """Begin with `servers`, at least one. `connect` opens a connection to one of them."""
         self._connect = connect
+        self._listed = tuple(servers)
         self._lock = runtime.threading.Lock()  # guards all below
         # The servers to ask in turn while no leader is known. Clients begin with a random one (§8).
-        self._round = list(servers)
+        self._round = list(self._listed)
         self._position = int(runtime.random.random() * len(self._round))
         self._leader: Optional[Address] = None
         self._idle: list[Connection] = []  # to the leader
@@ -39,6 +41,17 @@ class LeaderConnections:
         with self._lock:
             if server not in self._round:
                 self._round.append(server)
+
+    def keep_only(self, members: Iterable[Address]) -> None:
+        """Forget the added servers that are not among `members`: their ports may later serve another cluster."""
+        kept = {*self._listed, *members}
+        with self._lock:
+            position = sum(server in kept for server in self._round[: self._position])
+            self._round = [server for server in self._round if server in kept]
+            self._position = position % len(self._round)
+            if self._leader not in kept:
+                self._hang_up()
+                self._leader = None
 
     def knows(self, server: Address) -> bool:
         """Return whether `server` is among those that are asked in turn."""
@@ -95,11 +108,22 @@ class LeaderConnections:
             if address != self._leader:
                 self._hang_up()
                 self._leader = address
-            # If the cluster had no id yet, connect again next time to learn it.
-            if self._closed or (connection.welcome is not None and connection.welcome.comes_too_early):
+            if self._closed or came_too_early(connection):
                 connection.close()
             else:
                 self._idle.append(connection)
+
+    def learn_cluster_id(self, leader: Address, timeout: float) -> None:
+        """Connect once more to a `leader` whose Welcome came too early, so that `OneCluster` gets the id.
+
+        If that fails, forget the added servers, because we couldn't tell them from those of another cluster.
+        """
+        with suppress(CannotConnect):
+            connection = self._connect(leader, timeout)
+            self.answered(leader, connection)
+            if not came_too_early(connection):
+                return
+        self.keep_only(())
 
     def did_not_lead(self, address: Address, connection: Optional[Connection]) -> None:
         """Note that the server at `address` does not lead, or can't be reached. Close its connections."""
@@ -121,6 +145,11 @@ class LeaderConnections:
         for connection in self._idle:
             connection.close()
         self._idle.clear()
+
+
+def came_too_early(connection: Connection) -> bool:
+    """Return whether the server's cluster had no id yet when `connection` was opened."""
+    return connection.welcome is not None and connection.welcome.comes_too_early
 
 
 class Seen:

@@ -12,7 +12,7 @@ from enum import Enum
 from functools import partial
 from typing import Callable, Optional, TypeVar
 
-from raft_threads.server.client.leader_connections import LeaderConnections, Seen
+from raft_threads.server.client.leader_connections import LeaderConnections, Seen, came_too_early
 from raft_threads.server.client.unlisted_members import UnlistedMembers
 from raft_threads.server.network.addresses import Address
 from raft_threads.server.network.client_messages import (
@@ -87,11 +87,13 @@ class Deadline:
 class LeaderRequests:
     """Sends requests to the leader. All threads of a client share it."""
 
-    def __init__(self, cluster: Mapping[str, Address], connect: Connect, runtime: Runtime) -> None:
-        """Look for the leader in `cluster`. `connect` opens a connection to one of its servers."""
+    def __init__(
+        self, cluster: Mapping[str, Address], connect: Connect, runtime: Runtime, to_unlisted: Optional[Connect] = None
+    ) -> None:
+        """Look for the leader in `cluster`. `connect` connects to its servers, and `to_unlisted` to other members."""
         self._cluster = cluster
         self._connections = LeaderConnections(cluster.values(), connect, runtime)
-        self._unlisted = UnlistedMembers(cluster, self._connections, connect, runtime)
+        self._unlisted = UnlistedMembers(cluster, self._connections, to_unlisted or connect, runtime)
         self._connect = connect
         self._runtime = runtime
         self._time = runtime.time
@@ -204,12 +206,14 @@ class LeaderRequests:
             self._connections.did_not_lead(address, connection)
             raise _NoAnswer(Outcome.UNKNOWN, f"the server stopped answering: {error}") from error
         seen.asked[address] = True
-        if isinstance(answer, MembersReply):
-            self._unlisted.learn(answer)
         if isinstance(answer, kind):
             self._connections.answered(address, connection)
             enough = 4 * (self._time.monotonic() - began) / ATTEMPT_TIMEOUT  # the next one may take longer
             self._stretch = max(1.0, min(stretch, enough))
+            if came_too_early(connection):
+                self._connections.learn_cluster_id(address, max(0.01, min(to_connect, deadline.remaining())))
+            if isinstance(answer, MembersReply):
+                self._unlisted.learn(answer, address)
             return answer
         if isinstance(answer, Refusal) and answer.outcome is not Outcome.NOT_LEADER:
             seen.leader_answered = True

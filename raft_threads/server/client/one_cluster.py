@@ -47,6 +47,20 @@ class OneCluster:
             raise
         return connection
 
+    def connect_to_unlisted(self, address: Address, timeout: float) -> Connection:
+        """Connect to a server that the user has not listed, if it shows the cluster id that the client knows.
+
+        Its port may serve another cluster by now, so it must not be the first to tell us an id. Raises CannotConnect.
+        """
+        connection = self._connect(address, timeout)
+        with self._lock:
+            ours = None if self._first is None else self._first.cluster_id
+        welcome = connection.welcome
+        if welcome is not None and (welcome.comes_too_early or welcome.cluster_id != ours):
+            connection.close()
+            raise OtherCluster(f"{welcome.id} at {address} may belong to a different cluster")
+        return connection
+
     def _compare(self, address: Address, welcome: Welcome, deadline: Deadline) -> None:
         """Raise OtherCluster if the client has reached another cluster before, or if its list has another one."""
         found = ServerReport(welcome.id, str(address), None, welcome.cluster_id)

@@ -17,7 +17,7 @@ from raft_threads.server.client.leader_connections import LeaderConnections, See
 from raft_threads.server.network.addresses import Address, parse_address
 from raft_threads.server.network.client_messages import MembersReply, MembersRequest, Refusal
 from raft_threads.server.network.connection import CannotConnect, Connect, ConnectionLost
-from raft_threads.server.system.runtime import Runtime
+from raft_threads.server.system.runtime import Runtime, start_unless_finalizing
 
 
 class UnlistedMembers:
@@ -47,16 +47,17 @@ class UnlistedMembers:
             self._server_at.setdefault(address, refusal.leader_id or str(address))
         return address
 
-    def learn(self, reply: MembersReply) -> None:
-        """Remember the members that the client's list lacks, because they may outlive all that it has (§6)."""
-        learned = {}
-        for member in (*reply.members, *(reply.new_members or ())):
-            server, _, text = member.partition("=")
-            # A listed server keeps its address: the client may be unable to reach the one that the servers use.
-            if server not in self._listed and (address := _usable_address(text)):
-                learned[address] = server
+    def learn(self, reply: MembersReply, sender: Address) -> None:
+        """Remember the members that the client's list lacks, because they may outlive it (§6). Forget all others."""
+        members = [member.partition("=") for member in (*reply.members, *(reply.new_members or ()))]
+        told = {address: server for server, _, text in members if (address := _usable_address(text))}
+        # A listed server keeps its address: the client may be unable to reach the one that the servers use.
+        learned = {address: server for address, server in told.items() if server not in self._listed}
         self._server_at.update(learned)
         self._addresses = set(learned)
+        # After all machines have moved, the reply has their old addresses, so it may lack even the sender's.
+        sender_stays = any(server == self.server_at(sender) for server, _, _ in members)
+        self._connections.keep_only([*told, sender] if sender_stays else told)
 
     def search(self, timeout: float, seen: Seen) -> None:
         """Ask the unlisted members who leads, each in a thread of its own.
@@ -70,9 +71,9 @@ class UnlistedMembers:
                 continue
             ask = partial(self._ask_who_leads, member, timeout, seen)
             thread = self._runtime.threading.Thread(target=ask, name=f"ask-{member}")
-            with suppress(RuntimeError):  # no thread can start, as in `atexit`; the listed servers may suffice
+            with suppress(RuntimeError):  # no thread can start, as at exit; the listed servers may suffice
                 thread.daemon = True
-                thread.start()
+                start_unless_finalizing(thread)
                 self._askers[member] = thread
 
     def _ask_who_leads(self, member: Address, timeout: float, seen: Seen) -> None:

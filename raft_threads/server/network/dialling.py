@@ -20,6 +20,7 @@ from raft_threads.server.system import platforms
 from raft_threads.server.system.forks import keep_from_children
 from raft_threads.server.system.platforms import describe_error
 from raft_threads.server.system.running_time import CLOCK
+from raft_threads.server.system.runtime import start_unless_finalizing
 
 # Nothing wakes a thread that is connecting, so it looks this often whether its server stops (seconds).
 CHECK_STOP_EVERY = 0.3
@@ -142,8 +143,8 @@ def resolve(address: Address, timeout: float, interruption: Optional[Interruptio
                 target=_look_up, args=(address, answer), name=f"look-up-{address.host}", daemon=True
             )
             try:
-                thread.start()
-            except RuntimeError as error:  # the system has no thread left
+                start_unless_finalizing(thread)
+            except RuntimeError as error:  # the system has no thread left, or the program exits
                 raise OSError(f"cannot look up {address.host}: {error}") from error
             _look_ups.answers[address] = answer
     deadline = CLOCK.monotonic() + timeout

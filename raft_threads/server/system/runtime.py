@@ -7,6 +7,7 @@ library's. The simulator passes its own, so that a breakpoint stops the cluster'
 from __future__ import annotations
 
 import random
+import sys
 import threading
 import time
 import traceback
@@ -33,6 +34,13 @@ class Runtime:
     threading: Any = threading
     time: Any = time
     random: Any = _OUR_GENERATOR
+
+
+def start_unless_finalizing(thread: Any) -> None:
+    """Start `thread`. In a `__del__` at exit, raise RuntimeError: before Python 3.12, `start` would wait forever."""
+    if sys.is_finalizing():
+        raise RuntimeError("can't create new thread at interpreter shutdown")
+    thread.start()
 
 
 def python_is_ending(error: BaseException) -> bool:
