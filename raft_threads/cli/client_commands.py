@@ -21,6 +21,7 @@ from raft_threads.server.client.leader_requests import how_many_answered
 from raft_threads.server.client.one_cluster import other_clusters
 from raft_threads.server.client.server_reports import ServerReport
 from raft_threads.server.network.client_messages import NotExecuted, OutcomeUnknown
+from raft_threads.server.storage.interface import REJOIN
 from raft_threads.server.system.running_time import CLOCK, RUNNING_TIME
 from raft_threads.server.system.signals import interruptible
 from raft_threads.server.system.streams import aligned, printable
@@ -188,7 +189,7 @@ def table(reports: list[ServerReport], wide: bool = True) -> list[str]:
         aligned(rows)
         + other_clusters(reports)
         + [
-            f"{name} has lost entries from its disk: remove it from the cluster, empty its directory, then add it again"
+            f"{name} has lost entries from its disk: {REJOIN}"
             for report in reports
             for name in report.values()["lost_entries"] or ()
         ]

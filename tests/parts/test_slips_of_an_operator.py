@@ -8,7 +8,7 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
-from doubles import NEVER, ScriptedTransport
+from doubles import NEVER, Background, ScriptedTransport
 from own_programs import Counter, counter_with, failure_of, serving
 from processes import wait_until
 from raw_sockets import PATIENCE, free_addresses
@@ -26,6 +26,7 @@ from raft_threads.server.operations.members import change_members
 from raft_threads.server.storage.interface import StorageError
 
 pytestmark = pytest.mark.usefixtures("patient_clients")
+SERVER_MD = Path(__file__).parents[2] / "docs" / "server.md"
 
 
 @contextmanager
@@ -97,6 +98,28 @@ def test_a_new_address_that_would_cost_the_majority_is_rejected(tmp_path, monkey
         with pytest.raises(NotExecuted, match=f"no answer from n2 at {new['n2']}, n3, .* addresses, or move these"):
             client.change_members(Change.SET, [f"{name}={new[name]}" for name in sorted({*cluster, *started})])
         assert client.execute(b"count") == b"2"
+
+
+def test_a_moved_server_that_leads_gets_its_new_address_under_another_leader(tmp_path):
+    cluster = free_addresses("n1", "n2", "n3")
+    moved = {**cluster, **free_addresses("n1")}
+    new_list = format_cluster(moved).split(",")
+    with ExitStack() as stack:
+        n1, n2, _ = (
+            stack.enter_context(RaftServer(name, listed, tmp_path / name, Counter(), timing=NEVER))
+            for name, listed in (("n1", moved), ("n2", cluster), ("n3", cluster))
+        )
+        client = stack.enter_context(Client(moved, timeout=PATIENCE))
+        n1.node.expire_election_timer()
+        with pytest.raises(NotExecuted, match="the cluster already has these servers") as refusal:
+            client.change_members(Change.SET, new_list)
+        # It only returns once the new leader can reach n1, or at its timeout.
+        transfer = Background(lambda: n1.node.transfer_leadership("n2", PATIENCE))
+        wait_until(lambda: n2.node.status().role == "leader", "n2 does not take over")
+        assert list(client.change_members(Change.SET, new_list).members) == new_list
+        wait_until(lambda: n1.node.status().leader == "n2", "n2 does not reach n1")
+        transfer.exception(PATIENCE)
+    assert f'"{refusal.value}"' in SERVER_MD.read_text(encoding="utf-8")
 
 
 def test_a_server_that_has_moved_counts_for_the_majority_at_its_new_address(tmp_path):
@@ -195,13 +218,18 @@ def test_first_servers_that_were_started_with_join_say_so_and_can_start_again_wi
         assert [note[:2] for note in notes] == ["n2", "n3"] and "none of them leads" in count
         assert all("members add" in note and "without --join" in note for note in notes)
         assert all("if the cluster has never had one" in note for note in notes)  # or it might found a second one
-        with pytest.raises(StorageError, match="never had a leader, give it a new --data-dir"):
+        with pytest.raises(StorageError, match="never had a leader, give it a new --data-dir") as refusal:
             server("n2", "n2")
         with server("n2", "new-n2"), server("n3", "new-n3"), Client(cluster, timeout=PATIENCE) as client:
             assert "members add" not in status(say, cluster)[1]
             n1.node.expire_election_timer()
             assert client.execute(b"count") == b"1"
     assert [line[:2] for line in caplog.messages if "`members add`, and does not vote" in line] == ["n2", "n3"]
+    # With only itself in --cluster, each would found a cluster of its own.
+    quoted = "start it without --join, with the whole list of servers"
+    for advice in (*notes, str(refusal.value), *(line for line in caplog.messages if "does not vote" in line)):
+        assert quoted in advice and "a new --data-dir" in advice
+    assert f'**"{quoted}"**' in SERVER_MD.read_text(encoding="utf-8")
 
 
 def test_a_member_that_restarts_with_join_does_not_say_that_it_waits(tmp_path, say, caplog):

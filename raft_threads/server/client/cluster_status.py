@@ -14,10 +14,14 @@ from raft_threads.server.client.server_reports import ServerReport, ask_each, as
 from raft_threads.server.network.addresses import Address, parse_address, parse_cluster
 from raft_threads.server.network.client_messages import MembersReply, MembersRequest, Refusal
 from raft_threads.server.network.connection import CannotConnect, Connect, Connection, ConnectionLost
+from raft_threads.server.storage.interface import START_AS_FIRST_SERVER
 from raft_threads.server.system.runtime import Runtime
 
 # The end of the note on a server that waits to be added, if no leader has answered.
-NEEDS_A_LEADER = "that needs a leader, so if the cluster has never had one, start its first servers without --join"
+NEEDS_A_LEADER = (
+    "that needs a leader, so if the cluster has never had one, and this is one of its first servers, "
+    f"{START_AS_FIRST_SERVER}"
+)
 
 
 class ClusterStatus:

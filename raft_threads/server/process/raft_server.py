@@ -29,13 +29,17 @@ from raft_threads.server.process.stopping import Stopper
 from raft_threads.server.safeguards.checked_machine import warn_if_used_before
 from raft_threads.server.storage.durable_files import sync_file
 from raft_threads.server.storage.file_storage import AnyPath, FileStorage
+from raft_threads.server.storage.interface import START_AS_FIRST_SERVER
 from raft_threads.server.system.runtime import Runtime
 from raft_threads.state_machine import KeyValueStore, StateMachine
 from raft_threads.timing import Timing
 
 logger = logging.getLogger(__name__)
 
-_WAITS = "waits for `members add`, and does not vote until then; a cluster's first servers start without --join"
+_WAITS = (
+    "waits for `members add`, and does not vote until then; if it is one of the first servers of a cluster that has "
+    f"never had a leader, {START_AS_FIRST_SERVER}"
+)
 _Server = TypeVar("_Server", bound="RaftServer")
 
 

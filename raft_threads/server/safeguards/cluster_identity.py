@@ -11,8 +11,10 @@ from typing import Any
 from raft_threads.configuration import Configuration, Member
 from raft_threads.log import Log
 from raft_threads.server.storage.earlier_releases import cluster_id_in
-from raft_threads.server.storage.interface import ClusterIdentity, SavedState, StorageError
+from raft_threads.server.storage.interface import START_AS_FIRST_SERVER, ClusterIdentity, SavedState, StorageError
 from raft_threads.state import State
+
+_ADD_SERVERS = "add servers by starting each with --join and a new --data-dir, and then using `members add`"
 
 
 def saved_identity(saved: SavedState, given: Configuration) -> ClusterIdentity:
@@ -37,19 +39,25 @@ def refuse_other_servers(server: str, identity: ClusterIdentity, log: Log, given
     if not ours:
         advice = (
             "it is waiting to be added to a cluster; start it with --join. Or, if it is one of the first servers of a "
-            "cluster that has never had a leader, give it a new --data-dir"
+            f"cluster that has never had a leader, {START_AS_FIRST_SERVER}"
         )
-    elif ours == (server,) and theirs:
+    elif ours == (server,) and not theirs:
+        # The first start may have lacked --join. Then dropping it again would leave two clusters.
+        advice = (
+            "it started its own cluster; to join another one, start it with --join and a new --data-dir. Or, to keep "
+            f"its own cluster, start it with only {server} in --cluster, and don't use --join"
+        )
+    elif ours == (server,):
         # The first list may have been too short. Then the other servers have a cluster without this one.
         advice = (
-            f"it started its own cluster; start it with only {server} in --cluster, and add other servers with "
-            "`members add`. Or, if you need nothing in the directory, empty it and start the server again"
+            f"it started its own cluster; start it with only {server} in --cluster, and {_ADD_SERVERS}. Or, if you "
+            "need nothing in the directory, empty it and start the server again"
         )
     elif not theirs.issuperset(ours):
         advice = f"it belongs to the cluster of {', '.join(ours)}; name them all in --cluster, and don't use --join"
     else:
         new = ", ".join(name for name in given.servers if name not in ours)
-        return [f"--cluster names {new}, but the cluster has only {', '.join(ours)}; add servers with `members add`"]
+        return [f"--cluster names {new}, but the cluster has only {', '.join(ours)}; {_ADD_SERVERS}"]
     raise StorageError(f"{server}'s data directory does not fit --cluster: {advice}")
 
 

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import BinaryIO, Callable, Optional, Union
 
 from raft_threads.server.storage.directory_lock import DirectoryLock
-from raft_threads.server.storage.interface import RESTORE_OR_REJOIN, StorageError
+from raft_threads.server.storage.interface import EMPTY_IF_NEW, RESTORE_OR_REJOIN, StorageError
 from raft_threads.server.system.platforms import BINARY, OPENS_DIRECTORIES, open_unchanging, replace, write_at
 from raft_threads.server.system.platforms import sync_file as sync_file
 
@@ -98,7 +98,7 @@ class Directory:
         """Return whether there is a file `name`. Raises StorageError if it is a pipe, say: to read that might hang."""
         path = self.path / name
         if path.exists() and not path.is_file():
-            raise StorageError(f"{path} is not a regular file; use another --data-dir")
+            raise StorageError(f"{path} is not a regular file; {EMPTY_IF_NEW}")
         return path.exists()
 
     def check_that_files_exist(self, names: Iterable[str]) -> None:

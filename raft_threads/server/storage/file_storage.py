@@ -22,6 +22,9 @@ from raft_threads.log import SnapshotMetadata
 from raft_threads.server.storage.durable_files import Directory, reason, sync_file
 from raft_threads.server.storage.earlier_releases import add_first_line
 from raft_threads.server.storage.interface import (
+    EMPTY_IF_NEW,
+    REJOIN,
+    RESTORE_OR_REJOIN,
     CheckRecords,
     ClusterIdentity,
     SavedState,
@@ -202,19 +205,18 @@ class FileStorage:
             found = parse_owner(self._contents("server"))
         except BadLine as error:
             raise StorageError(
-                f"{self._directory / 'server'} is damaged (line 1: {error}); restore the directory, or empty it and "
-                f"add the server again"
+                f"{self._directory / 'server'} is damaged (line 1: {error}); {RESTORE_OR_REJOIN}"
             ) from error
         ours = self._owner
         if (found.cluster, found.server) != (ours.cluster, ours.server):
             raise StorageError(
                 f"{self._directory.path} belongs to server {found.server} of cluster {found.cluster}, not to "
-                f"{ours.server} of {ours.cluster}; use another --data-dir"
+                f"{ours.server} of {ours.cluster}; check --id and --cluster-name, or name this server's own --data-dir"
             )
         if found.format > FORMAT:
             raise StorageError(
                 f"{self._directory.path} has format {found.format}, which only a newer version of this program reads; "
-                f"use that version, or another --data-dir"
+                f"use that version, or {REJOIN}"
             )
         self._owner = found._replace(format=FORMAT)
         return found
@@ -236,7 +238,7 @@ class FileStorage:
         owner = self._directory / "server"
         for name, contents in (("log", (b"", NEW_LOG)), ("term_and_vote", (NEW_TERM_AND_VOTE,)), ("snapshot", ())):
             if self._directory.has(name) and self._contents(name) not in contents:
-                raise StorageError(f"{self._directory / name} exists but {owner} does not; use an empty --data-dir")
+                raise StorageError(f"{self._directory / name} exists but {owner} does not; {EMPTY_IF_NEW}")
         self._durably(lambda: self._directory.replace("log", [NEW_LOG]))
         self._durably(lambda: self._directory.replace("term_and_vote", [NEW_TERM_AND_VOTE]))
         self._write_owner()

@@ -13,9 +13,17 @@ from typing import Callable, NamedTuple, Optional, Protocol
 from raft_threads.log import LogEntry, SnapshotMetadata
 from raft_threads.state import Unsaved
 
-RESTORE_OR_REJOIN = (
-    "restore the directory as it was when the server last stopped, or remove the server from the cluster, empty the "
-    "directory, and add the server again"
+# What an operator can safely do. A member that merely gets an empty directory has forgotten its vote. And without
+# --join, an empty server takes itself for one of a new cluster's first servers.
+REJOIN = (
+    "remove the server from the cluster, empty the directory, and add the server again: start it with --join, and use "
+    "`members add`"
+)
+RESTORE_OR_REJOIN = f"restore the directory as it was when the server last stopped, or {REJOIN}"
+EMPTY_IF_NEW = f"use an empty --data-dir if this server is new; otherwise {RESTORE_OR_REJOIN}"
+# The old directory remembers --join, and a server that lists only itself would start a cluster of its own.
+START_AS_FIRST_SERVER = (
+    "give it a new --data-dir, and start it without --join, with the whole list of servers in --cluster"
 )
 
 
