@@ -8,16 +8,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Callable, NamedTuple, Optional
 
 from raft_threads.learn.simulation.one_file import records as kind
-from raft_threads.learn.simulation.one_file.explain import (
-    OF_THE_TERM,
-    WAITS,
-    Mistake,
-    holding,
-    lost_wake_up,
-    outermost,
-    section,
-    steps_of,
-)
+from raft_threads.learn.simulation.one_file.collisions import OF_THE_TERM, outermost, section, steps_of
+from raft_threads.learn.simulation.one_file.explain import WAITS, Mistake, holding, lost_wake_up
 from raft_threads.learn.simulation.one_file.records import Line, Process, ServerThread, Step
 from raft_threads.learn.simulation.policies import MILLISECOND
 from raft_threads.state import Role

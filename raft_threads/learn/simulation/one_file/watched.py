@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from typing import Any
 
-from raft_threads.learn.simulation.one_file import explain
+from raft_threads.learn.simulation.one_file import collisions
 from raft_threads.learn.simulation.one_file import records as kind
 from raft_threads.learn.simulation.one_file.records import Step
 from raft_threads.learn.simulation.one_file.world import MAKE_REQUESTS, World
@@ -60,7 +60,7 @@ def watched(field: str) -> Any:
 class WatchedState(State):
     """The state of a running server."""
 
-    role, current_term, voted_for, log, commit_index = map(watched, explain.FIELDS)
+    role, current_term, voted_for, log, commit_index = map(watched, collisions.FIELDS)
 
     @property
     def leader_id(self) -> Any:

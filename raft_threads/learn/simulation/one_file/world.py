@@ -14,7 +14,7 @@ from typing import Any, Callable, ClassVar, NoReturn, Optional, TextIO
 
 from raft_threads.learn.checks.facts import Finding
 from raft_threads.learn.simulation.debuggers import a_debugger_is_evaluating
-from raft_threads.learn.simulation.one_file import explain, stalls
+from raft_threads.learn.simulation.one_file import collisions, explain, stalls
 from raft_threads.learn.simulation.one_file import records as kind
 from raft_threads.learn.simulation.one_file.checks import States
 from raft_threads.learn.simulation.one_file.explain import Mistake
@@ -155,7 +155,7 @@ class World:
             self.fail(explain.not_a_candidate(made, culprit.process, self.sources))
         explained = explain.collision(culprit, mistake, since)
         for thread, position in self.held_back:
-            if thread is culprit and not explain.has_started_over(thread, position):
+            if thread is culprit and not collisions.has_started_over(thread, position):
                 explained = explained or explain.collision(thread, mistake, position)
         for sender in self._possible_senders(culprit):
             explained = explained or explain.unchecked_request(sender, mistake)
@@ -262,7 +262,7 @@ class World:
         self.places.add(place)
         if self.trap and self._is_trapped(place, is_waking):
             self.sprung_ns = self.sprung_ns if self.held_back else self.scheduler.now_ns
-            self.held_back.append((me, max(explain.takes_of(me), default=me.began)))
+            self.held_back.append((me, max(collisions.takes_of(me), default=me.began)))
             self.partitioned = {me.process.name}
             self.scheduler.park("the end of a stall", 60 * MILLISECOND if me.locks else None)
 
@@ -302,7 +302,7 @@ class World:
             self.note(kind.READ, f"sees voted_for = {fields[field]}", field)
         else:
             sees = f"sees a {fields['role'].value} in term {fields['current_term']}"
-            self.note(kind.READ, f"{sees}{explain.LOG_ENDS}{fields['log'].last_index}", field)
+            self.note(kind.READ, f"{sees}{collisions.LOG_ENDS}{fields['log'].last_index}", field)
 
     def write(self, field: str, words: str) -> None:
         """Note that the running thread is about to change `field`."""
