@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from functools import partial
 from typing import Any
 
 from raft_threads.learn.simulation.one_file import collisions
@@ -24,37 +25,40 @@ def mix_in(mixin: type, value: Any) -> None:
 
 def watched(field: str) -> Any:
     """Return a property that tells the world when a server's thread uses `field` of that server's state."""
+    return property(partial(_get, field), partial(_set, field))
 
-    def is_watched(state: Any) -> bool:
-        world = World.current
-        thread = world.threads.get(world.scheduler.current)
-        # A log line that shows the state calls __repr__, and should not change the run.
-        is_own = thread is not None and thread.process.state is state
-        return is_own and sys._getframe(2).f_code.co_name != "__repr__" and not world.is_looking()
 
-    def get(state: Any) -> Any:
-        world = World.current
-        thread = world.threads.get(world.scheduler.current)
-        if thread and field not in thread.has_read and not world.looking_for and is_watched(state):
-            world.read(field, state.__dict__)
-        if field == "role" and thread and is_watched(state):
-            thread.read_role_at = len(thread.process.steps)
-        if field == "current_term" and sys._getframe(1).f_code.co_name in MAKE_REQUESTS and is_watched(state):
-            world.note_request(sys._getframe(1).f_code.co_name, vars(state))
-        return state.__dict__[field]
+def _is_watched(state: Any) -> bool:
+    """Return whether the run includes this use of `state`, by the caller of `_get` or `_set`."""
+    world = World.current
+    thread = world.threads.get(world.scheduler.current)
+    # A log line that shows the state calls __repr__, and should not change the run.
+    is_own = thread is not None and thread.process.state is state
+    return is_own and sys._getframe(2).f_code.co_name != "__repr__" and not world.is_looking()
 
-    def set_(state: Any, value: Any) -> None:
-        if vars(state).get(field) != value and is_watched(state):
-            World.current.write(field, f"sets {field} = {getattr(value, 'value', value)}")
-            if field == "log":
-                mix_in(WatchedLog, value)
-            elif value is Role.LEADER:
-                World.current.states.note_votes(state)
-        if field == "role" and (value is not vars(state).get(field) or value is Role.CANDIDATE) and is_watched(state):
-            World.current.change_role(vars(state)["role"], value)
-        vars(state)[field] = value
 
-    return property(get, set_)
+def _get(field: str, state: Any) -> Any:
+    world = World.current
+    thread = world.threads.get(world.scheduler.current)
+    if thread and field not in thread.has_read and not world.looking_for and _is_watched(state):
+        world.read(field, state.__dict__)
+    if field == "role" and thread and _is_watched(state):
+        thread.read_role_at = len(thread.process.steps)
+    if field == "current_term" and sys._getframe(1).f_code.co_name in MAKE_REQUESTS and _is_watched(state):
+        world.note_request(sys._getframe(1).f_code.co_name, vars(state))
+    return state.__dict__[field]
+
+
+def _set(field: str, state: Any, value: Any) -> None:
+    if vars(state).get(field) != value and _is_watched(state):
+        World.current.write(field, f"sets {field} = {getattr(value, 'value', value)}")
+        if field == "log":
+            mix_in(WatchedLog, value)
+        elif value is Role.LEADER:
+            World.current.states.note_votes(state)
+    if field == "role" and (value is not vars(state).get(field) or value is Role.CANDIDATE) and _is_watched(state):
+        World.current.change_role(vars(state)["role"], value)
+    vars(state)[field] = value
 
 
 class WatchedState(State):
