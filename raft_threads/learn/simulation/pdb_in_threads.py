@@ -182,10 +182,18 @@ def announcing(scheduler: Scheduler) -> Callable[[Any], Any]:
                 raise
             finally:
                 OpenPrompts.count -= 1
+                _end_run_after_quit(scheduler, debugger)
 
         return announce_and_interact
 
     return interaction
+
+
+def _end_run_after_quit(scheduler: Scheduler, debugger: Any) -> None:
+    """End the run at once after `q`. While this thread unwinds, others would run on with a half-changed state."""
+    is_ours = scheduler.current is not scheduler.main and scheduler.current.thread is threading.current_thread()
+    if is_ours and debugger.quitting and not OpenPrompts.count:  # inside of `debug`, `q` leaves only that
+        scheduler.fail(bdb.BdbQuit())
 
 
 def print_stack_entry(original: Any) -> Any:

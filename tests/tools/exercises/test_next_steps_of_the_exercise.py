@@ -25,6 +25,7 @@ from raft_threads.learn.exercises.section_5.check_stages import AFTERWARDS
 from raft_threads.learn.exercises.section_5.raft_file import SOLUTION, emptied, stages
 from raft_threads.learn.figures import FIGURES
 from raft_threads.learn.lab.settings import STORIES
+from raft_threads.learn.rules.book.threads import FIRST_SERVER
 
 SOLVED = SOLUTION.read_text(encoding="utf-8")
 ON_THE_PAGE = re.findall(r"^\| \d: .* \| `(.*)` \|$", (ROOT / "docs" / "exercises.md").read_text("utf-8"), re.MULTILINE)
@@ -191,3 +192,33 @@ def test_the_lab_names_a_mistake_on_its_page_without_a_traceback(browser, tmp_pa
         browser.until("document.body?.dataset.waiting == 'true'")
         browser.press(" ")
         browser.until("/NameError.*`exercise check` has the details/.test(document.body.innerText)")
+
+
+ROLE_FIRST = SOLVED.replace(
+    "    me.current_term += 1\n    me.role = CANDIDATE\n",
+    "    me.role = CANDIDATE\n    breakpoint()\n    me.current_term += 1\n",
+)
+# Both voters get here at the same time.
+AT_A_VOTE = SOLVED.replace("        me.voted_for = request.", "        breakpoint()\n        me.voted_for = request.")
+IN_A_THREAD = FIRST_SERVER.read_text(encoding="utf-8").replace(
+    "    election.begin_election(self.state)\n", "    election.begin_election(self.state); breakpoint(); pass\n"
+)
+
+
+@pytest.mark.parametrize(
+    "file, text, command, steps",
+    [
+        pytest.param("raft.py", ROLE_FIRST, "check .", 0, id="check"),
+        pytest.param("raft.py", ROLE_FIRST, "check .", 12, id="after the function has returned"),
+        pytest.param("raft.py", ROLE_FIRST, "run . figure-5", 0, id="a figure"),
+        pytest.param("raft.py", AT_A_VOTE, "run . replication --pace fast --clock real", 0, id="real servers"),
+        pytest.param("server.py", IN_A_THREAD, "check .", 0, id="threads"),
+    ],
+)
+def test_one_q_ends_it_without_a_verdict(tmp_path, file, text, command, steps):
+    (tmp_path / file).write_text(text, encoding="utf-8")
+    command = [sys.executable, ROOT / "run_demo.py", "exercise", *command.split()]
+    typed = "n\n" * steps + "q\ny\n" * 20  # since Python 3.14, pdb asks whether we mean it
+    ended = subprocess.run(command, input=typed, cwd=tmp_path, capture_output=True, text=True, errors="replace")
+    assert ended.stdout.count("(Pdb)") == steps + 1 and not re.search("RED|FAILED|failed", ended.stdout), ended.stdout
+    assert (ended.returncode, ended.stderr.partition(": ")[2]) == (2, "stopped in the debugger\n")

@@ -72,6 +72,8 @@ class Bridge:
         self.repeats = repeats
         # The request that this thread answers, and the server: restarts_election_timer is not told.
         self._now = threading.local()
+        # Held during each call. Otherwise real servers would reach a breakpoint together, and each would need a `q`.
+        self._one_at_a_time = threading.RLock()
 
     @contextmanager
     def in_place(self) -> Iterator[None]:
@@ -98,7 +100,8 @@ class Bridge:
     def call(self, name: str, state: State, *arguments: Any, when: str = "") -> Any:
         """Call a function. Then follow up a change of term or role."""
         term, role = state.current_term, state.role
-        result = self.functions.call(name, state, *arguments, when=when)
+        with self._one_at_a_time:
+            result = self.functions.call(name, state, *arguments, when=when)
         if state.role is Role.FOLLOWER and (role is not Role.FOLLOWER or state.current_term != term):
             _become_follower(state)
             me_of(state).votes = set()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import builtins
 import sys
 import traceback
+from bdb import BdbQuit
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from functools import partial
@@ -65,6 +66,7 @@ class Functions:
         self.names: dict[str, Any] = {"__name__": "raft", "__file__": str(file.path)}
         self.watchdog = Watchdog(str(file.path))
         self._printed = 0
+        self.has_quit = False
         exec(compile(SOLUTION.read_text(encoding="utf-8"), str(SOLUTION), "exec", dont_inherit=True), self.names)
         self.ours = {name: self.names[name] for stage in stages() for name in stage.functions}
         self.in_use: set[str] = set()
@@ -155,6 +157,8 @@ class Functions:
 
     def run(self, name: str, *arguments: Any) -> Any:
         """Call a function, and turn its errors into a Mistake that names the line."""
+        if self.has_quit:  # real servers run on after `q`, and would stop at the breakpoint again
+            raise BdbQuit
         try:
             with self.watchdog.watching():
                 return self.names[name](*arguments)
@@ -167,6 +171,7 @@ class Functions:
             raise Mistake(f"{place_of(error, str(self.file.path))}{name} does not return", name) from error
         except (Exception, SystemExit) as error:  # or an `exit()` would end the check with the code for success
             if has_left_the_debugger(error):
+                self.has_quit = True
                 raise
             if isinstance(error, KeyError) and name == "restart":
                 raise Mistake(f"restart needs {error}, which is not in the dict that to_save returns") from error

@@ -94,7 +94,10 @@ def run(directory: Path, command: Sequence[str]) -> int:
             stack.enter_context(Bridge(functions).in_place())
             stack.enter_context(replaced(cluster, "PROGRAM", ["-m", __package__, str(directory.resolve())]))
             stack.enter_context(replaced(hints, "WORDS_BEFORE", {command[0]: ("exercise", RUN, str(directory))}))
-            return main_of_demo(list(command))
+            code = main_of_demo(list(command))
+        if functions.has_quit:  # in a thread of a real server
+            raise BdbQuit
+        return code
     except BdbQuit as error:
         if is_in_pdb:
             raise  # otherwise pdb would start the program again
