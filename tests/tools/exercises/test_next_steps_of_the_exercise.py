@@ -210,7 +210,7 @@ IN_A_THREAD = FIRST_SERVER.read_text(encoding="utf-8").replace(
     [
         pytest.param("raft.py", ROLE_FIRST, "check .", 0, id="check"),
         pytest.param("raft.py", ROLE_FIRST, "check .", 12, id="after the function has returned"),
-        pytest.param("raft.py", ROLE_FIRST, "run . figure-5", 0, id="a figure"),
+        pytest.param("raft.py", ROLE_FIRST, "run . figure-7", 0, id="a figure"),
         pytest.param("raft.py", AT_A_VOTE, "run . replication --pace fast --clock real", 0, id="real servers"),
         pytest.param("server.py", IN_A_THREAD, "check .", 0, id="threads"),
     ],

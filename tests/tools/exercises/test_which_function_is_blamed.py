@@ -103,6 +103,25 @@ WRONG_TYPES = {
     "no colon": (SENDS, ENTRIES, "me.log[previous + 1]", r"entries=LogEntry\(.*must be a tuple or list"),
     "no term": (SENDS, "[previous].term", "[previous]", r"prev_log_term=LogEntry\(.*must be an int"),
     "a comma": (LEARNS, MATCH, f"{MATCH},", r"match_index\['n.'\] to \(1,\), but it must be an int"),
+    "all entries at once": (
+        "append_entries",
+        "me.log.append(entry)",
+        "me.log.append(request.entries)",
+        r"append needs a LogEntry, but got the tuple \(LogEntry\(.*use me.log.extend",
+    ),
+    "only the command": (
+        "apply",
+        "[me.last_applied])",
+        "[me.last_applied].command)",
+        "needs a LogEntry, but got the bytes b'",
+    ),
+    "an index for an entry": (
+        "append_entries",
+        "g.append(entry)\n",
+        "g.append(entry.index)\n",
+        "LogEntry, but got the int 1 ",
+    ),
+    "a log of tuples": ("restart", 'saved["log"]', '[tuple(saved["log"])]', "needs a LogEntry, but got the tuple"),
     "no id": (SENDS, "me.id, previous", "me, previous", "leader_id=<n.*must be a server's id"),
     "None for a heartbeat": (SENDS, ENTRIES, f"{ENTRIES} or None", "entries=None, but"),
     "a generator": (SENDS, ENTRIES, f"(each for each in {ENTRIES})", "entries=<generator"),
@@ -113,7 +132,7 @@ WRONG_TYPES = {
 
 
 @pytest.mark.parametrize(
-    "slip", [*list(WRONG_TYPES)[:3], *(pytest.param(each, marks=pytest.mark.soak) for each in list(WRONG_TYPES)[3:])]
+    "slip", [*list(WRONG_TYPES)[:5], *(pytest.param(each, marks=pytest.mark.soak) for each in list(WRONG_TYPES)[5:])]
 )
 def test_a_value_of_the_wrong_type_is_named_with_its_field_and_what_it_must_be(blames, slip):
     function, ours, theirs, says = WRONG_TYPES[slip]

@@ -16,7 +16,7 @@ from typing import Any, Callable, Optional
 
 from raft_threads import election, replication
 from raft_threads.learn.exercises.section_5.checked_calls import Functions, Mistake, me_of, wrong_field, wrong_request
-from raft_threads.learn.exercises.section_5.learner_api import Server
+from raft_threads.learn.exercises.section_5.learner_api import Server, needs_an_entry
 from raft_threads.learn.rules.rule import in_place, replaced, resolve
 from raft_threads.log import Log, LogEntry
 from raft_threads.messages import (
@@ -301,9 +301,10 @@ class Collector:
     def apply(self, entry: LogEntry) -> None:
         """Note an entry that is applied."""
         expected = self._first + len(self.entries)
-        if not isinstance(entry, LogEntry) or entry.index != expected:
-            applied = f"entry {entry.index}" if isinstance(entry, LogEntry) else repr(entry)
-            raise Mistake(f"apply applies {applied}, but the next one to apply is entry {expected}", "apply")
+        if not isinstance(entry, LogEntry):
+            raise Mistake(needs_an_entry("state_machine.apply", entry), "apply")
+        if entry.index != expected:
+            raise Mistake(f"apply applies entry {entry.index}, but the next one to apply is entry {expected}", "apply")
         self.entries.append(entry)
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import textwrap
 from collections.abc import Iterable, Iterator
 from typing import Any, Protocol, Union, overload
 
@@ -92,12 +93,14 @@ class Log:
 
     def append(self, entry: LogEntry) -> None:
         """Append an entry. Its index must be the next one."""
-        self.real.append(entry)
+        if isinstance(entry, (list, tuple)):
+            raise TypeError(f"{needs_an_entry('me.log.append', entry)}; to append several, use me.log.extend")
+        self.real.append(_checked(entry))
 
     def extend(self, entries: Iterable[LogEntry]) -> None:
         """Append each of `entries`."""
         for entry in entries:
-            self.append(entry)
+            self.append(_checked(entry))
 
     def pop(self) -> LogEntry:
         """Delete the last entry, and return it."""
@@ -113,6 +116,17 @@ class Log:
         if first < 1 or end < 1 or wanted.step is not None:
             raise IndexError(f"there is no log[{first}:]: the first index of a log is 1")
         return first, end
+
+
+def needs_an_entry(what: str, given: object) -> str:
+    """Return that `what` has got something else than an entry."""
+    return f"{what} needs a LogEntry, but got the {type(given).__name__} {textwrap.shorten(repr(given), 100)}"
+
+
+def _checked(entry: LogEntry) -> LogEntry:
+    if not isinstance(entry, LogEntry):
+        raise TypeError(needs_an_entry("me.log", entry))
+    return entry
 
 
 class Server:
@@ -158,7 +172,7 @@ class Server:
     @log.setter
     def log(self, entries: Iterable[LogEntry]) -> None:
         start = self._state.log.start
-        self._state.log = entries.real if isinstance(entries, Log) else real_log.Log(entries, start)
+        self._state.log = entries.real if isinstance(entries, Log) else real_log.Log(map(_checked, entries), start)
 
     @property
     def id(self) -> str:
