@@ -66,6 +66,39 @@ def test_a_put_that_waits_for_the_next_command_is_not_green(server, say, gives_u
     assert code == 1 and "even if no other one follows" in said and seen in said
 
 
+@pytest.mark.parametrize(
+    "ours, theirs, says",
+    [
+        (
+            "return self.state.current_term ==",
+            "self.state.current_term ==",
+            r"put\(.*\) returned None, but .* True once",
+        ),
+        ("return reply", "reply", "`answer` returns None .* must always return the reply"),
+        (
+            "            self.save()\n            return reply",
+            "                self.save()\n                return reply",
+            "`answer` returns None",
+        ),
+    ],
+    ids=["put", "answer", "answer, if the timer runs on"],
+)
+def test_a_forgotten_return_is_named_and_no_other_thread_is_blamed(server, say, ours, theirs, says):
+    solve(server, say, ours, theirs)
+    code, out, _ = say("run_demo.py", "exercise", "check", server.parent)
+    assert code == 1 and re.search(says, " ".join(out.split())) and "ask_for_votes" not in out, out
+
+
+def test_a_bare_return_on_a_follower_is_green_and_is_not_blamed_for_another_mistake(server, say, monkeypatch):
+    monkeypatch.setattr(command, "SEEDS", range(1))
+    solve(server, say, "return False", "return")
+    assert say("run_demo.py", "exercise", "check", server.parent).code == 0
+    text = server.read_text(encoding="utf-8")
+    server.write_text(text.replace("self.state.role is Role.LEADER)", "False)"), encoding="utf-8")
+    code, out, _ = say("run_demo.py", "exercise", "check", server.parent)
+    assert code == 1 and "None" not in out
+
+
 def test_a_put_that_waits_for_later_commands_too_is_not_green(server, say):
     solve(server, say, "commit_index < entry.index", "commit_index < self.state.log.last_index")
     code, out, _ = say("run_demo.py", "exercise", "check", server.parent)

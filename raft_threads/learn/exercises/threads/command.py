@@ -31,6 +31,7 @@ NOT_ALONE = (
     "The election timer and the optional parts were not checked. For that, we run one server alone, and need `TIMING`, "
     "`call` and `answer` to work as they do in first_server.py."
 )
+RETURNS_NONE = '`answer` returns None if `kind` is "{kind}", but it must always return the reply: the {kind}Reply.'
 INTRODUCTION = '''\
 """A Raft server whose threads are yours to write: the five methods that raise NotImplementedError.
 
@@ -134,8 +135,8 @@ def print_places(path: Path, names: list[str]) -> None:
 
 def check(path: Path) -> bool:
     """Simulate the file; return whether all of it is written and right."""
-    from raft_threads.learn.exercises.threads.lone_server import habits_of  # slow to load
-    from raft_threads.learn.simulation.one_file.command import first_failure, tell_of_failure
+    from raft_threads.learn.exercises.threads.lone_server import habits_of, request_without_reply  # slow to load
+    from raft_threads.learn.simulation.one_file.command import Report, first_failure, tell_of_failure
     from raft_threads.learn.simulation.one_file.records import CannotSimulate
 
     methods = functions_of(path)
@@ -148,6 +149,10 @@ def check(path: Path) -> bool:
     try:
         seed, report = first_failure(path, SEEDS)
         habits = None if report.caption else habits_of(str(path))
+        # The picture would show the peer's thread, which can't use that None.
+        may_lack_a_reply = report.caption and ("NoneType" in report.caption or not report.commands)
+        if may_lack_a_reply and (kind := request_without_reply(str(path))):
+            report = Report(report.commands, RETURNS_NONE.format(kind=kind))
     except CannotSimulate as error:
         raise ExerciseError(str(error)) from error
     except BdbQuit as error:

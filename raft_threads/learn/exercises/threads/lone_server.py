@@ -5,6 +5,7 @@ A cluster hides such mistakes, because they only make it slower. We replace the 
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Any, Callable, NamedTuple, Optional
 
 from raft_threads.learn.exercises.threads import optional_parts
@@ -88,6 +89,14 @@ def habits_of(path: str) -> Optional[Habits]:
     return None if has_failed else Habits(run.mistake, run.missing)
 
 
+def request_without_reply(path: str) -> str:
+    """Return the kind of request for which the `answer` in this file returns None; or nothing."""
+    run = _AskedServer(Program(path))
+    with suppress(CannotSimulate):
+        run.play()
+    return run.unanswered
+
+
 class LoneServer(Run):
     """One server whose peers deny all votes at first, then follow it, and finally depose it."""
 
@@ -105,15 +114,18 @@ class LoneServer(Run):
 
     def play_parts(self) -> None:
         """Take the server through its roles."""
+        self._start_alone()
+        self._watch_a_candidate()
+        self._watch_a_follower()
+        self._watch_a_leader()
+        self._watch_a_deposed_leader()
+
+    def _start_alone(self) -> None:
         self.name_the_servers()
         self.be_calm(True)
         self.fsync_ms[self.servers[0]] = 0  # the disk would blur the times that we measure
         self.start(self.servers[0], self._make_server)
         self.wait_for_start()
-        self._watch_a_candidate()
-        self._watch_a_follower()
-        self._watch_a_leader()
-        self._watch_a_deposed_leader()
 
     def _make_server(self, module: Any) -> None:
         module.call = self._reply_of
@@ -219,3 +231,20 @@ class LoneServer(Run):
     def _note(self, part: str, has_it: bool) -> None:
         if not has_it:
             self.missing.append(part)
+
+
+class _AskedServer(LoneServer):
+    """One server that gets each kind of request once: first with a newer term, and then with an old one."""
+
+    unanswered = ""
+
+    def play_parts(self) -> None:
+        self._start_alone()
+        self._in_a_thread(self._ask)
+        self._pause(self.timeout)
+
+    def _ask(self) -> None:
+        for rule in reversed(TIMER_RULES):
+            request = rule.request(self.servers[-1], self._newer_term())
+            if self._server.answer(type(request).__name__, list(request)) is None:
+                self.unanswered = type(request).__name__

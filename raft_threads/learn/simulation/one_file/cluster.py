@@ -52,6 +52,8 @@ class Cluster(World):
         self.last_command = ""
         self.puts: list[ServerThread] = []
         self.successful_puts: set[ServerThread] = set()
+        # By command: each `put` that has returned something false although its term had not ended, and that value.
+        self._given_up: dict[str, tuple[ServerThread, Any]] = {}
         self.starting: list[ServerThread] = []
         # The longest election timeout in seconds, as far as we can tell.
         self.timeout = 0.3
@@ -117,13 +119,17 @@ class Cluster(World):
 
         def client() -> None:
             thread.is_fresh = True
-            if process.server.put(command):
+            term = vars(process.state)["current_term"]
+            result = process.server.put(command)
+            if result:
                 self.end_step()
                 self.acknowledged += 1
                 self.successful_puts.add(thread)
                 if not self.states.is_committed(command) and (mistake := explain.not_committed(command, process)):
                     self.note(kind.DONE, "put returns True")
                     self.blame(mistake, thread.began)
+            elif vars(process.state)["current_term"] == term and not self.acknowledged:
+                self._given_up[command] = thread, result
 
         thread = self.spawn(process, "put", client, thread_failed)
         self.puts.append(thread)
@@ -176,6 +182,9 @@ class Cluster(World):
 
     def hang(self, sentence: str) -> Mistake:
         """Explain why the cluster is stuck."""
+        for command, (thread, result) in self._given_up.items():
+            if not self.acknowledged and self.states.is_committed(command):
+                return explain.not_acknowledged(sentence, command, thread, result)
         away = self.partitioned | (set(self.servers) - self.running.keys())
         mistake = stalls.hang(self.running.values(), away, sentence, self.recent())
         if mistake.steps:

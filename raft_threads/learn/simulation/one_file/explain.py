@@ -233,6 +233,12 @@ def not_committed(command: str, process: Process) -> Optional[Mistake]:
     return Mistake(f"{sentence} It is not in {process.name}'s log, so compare the entry's term.")
 
 
+def not_acknowledged(sentence: str, command: str, thread: ServerThread, result: object) -> Mistake:
+    """Return `sentence`, and that a `put` has returned `result` for a command that was committed."""
+    why = f"put({command!r}) returned {result!r}, but it must return True once its command is committed."
+    return alone(thread, Mistake(f"{sentence} {why}"))
+
+
 def alone(thread: ServerThread, mistake: Mistake) -> Mistake:
     """Return `mistake` with what `thread` did last."""
     steps, start = thread.process.steps, max(takes_of(thread), default=0)
