@@ -179,20 +179,23 @@ def announcing(scheduler: Scheduler) -> Callable[[Any], Any]:
                 original(debugger, frame, error, *more)
             except SystemExit:  # since Python 3.14, `q` may only raise this, and the other threads would go on stepping
                 debugger.set_quit()
+                _end_run_after_quit(scheduler, debugger, frame)
                 raise
+            else:  # pytest's `q` raises an exception of its own, which must reach pytest
+                _end_run_after_quit(scheduler, debugger, frame)
             finally:
                 OpenPrompts.count -= 1
-                _end_run_after_quit(scheduler, debugger)
 
         return announce_and_interact
 
     return interaction
 
 
-def _end_run_after_quit(scheduler: Scheduler, debugger: Any) -> None:
+def _end_run_after_quit(scheduler: Scheduler, debugger: Any, frame: Optional[FrameType]) -> None:
     """End the run at once after `q`. While this thread unwinds, others would run on with a half-changed state."""
     is_ours = scheduler.current is not scheduler.main and scheduler.current.thread is threading.current_thread()
-    if is_ours and debugger.quitting and not OpenPrompts.count:  # inside of `debug`, `q` leaves only that
+    goes_on = frame is None or OpenPrompts.count > 1  # after a post-mortem or `debug`, `q` leaves only that prompt
+    if is_ours and debugger.quitting and not goes_on:
         scheduler.fail(bdb.BdbQuit())
 
 
