@@ -296,7 +296,11 @@ def test_what_a_function_must_not_do_is_said_with_its_line(
     ("ours", "theirs", "complaint"),
     [
         ("        me.last_applied += 1\n", "", "apply applies entry 0, but the next one to apply is entry 1"),
-        ("apply(me.log[me.last_applied])", "apply(b'x')", "apply applies b'x', but the next one to apply is entry 1"),
+        (
+            "apply(me.log[me.last_applied])",
+            "apply(b'x')",
+            "state_machine.apply needs a LogEntry, but got the bytes b'x'",
+        ),
         ("    while me.commit_index", "    while 0 > me.commit_index", "apply has applied 0 entries"),
     ],
 )

@@ -114,16 +114,16 @@ class LoneServer(Run):
 
     def play_parts(self) -> None:
         """Take the server through its roles."""
-        self._start_alone()
+        self._start_alone(fsync_ms=0)  # the disk would blur the times that we measure
         self._watch_a_candidate()
         self._watch_a_follower()
         self._watch_a_leader()
         self._watch_a_deposed_leader()
 
-    def _start_alone(self) -> None:
+    def _start_alone(self, fsync_ms: int) -> None:
         self.name_the_servers()
         self.be_calm(True)
-        self.fsync_ms[self.servers[0]] = 0  # the disk would blur the times that we measure
+        self.fsync_ms[self.servers[0]] = fsync_ms
         self.start(self.servers[0], self._make_server)
         self.wait_for_start()
 
@@ -239,7 +239,7 @@ class _AskedServer(LoneServer):
     unanswered = ""
 
     def play_parts(self) -> None:
-        self._start_alone()
+        self._start_alone(fsync_ms=2)  # so that time passes, even if a wrong thread saves again and again
         self._in_a_thread(self._ask)
         self._pause(self.timeout)
 
