@@ -242,6 +242,18 @@ def test_a_client_stays_with_a_leader_whose_new_address_the_members_lack(servers
     assert client.query(b"") == b"n2" and servers.dialled == ["n2"]
 
 
+@pytest.mark.parametrize("n2, leader", [("leads", "n2"), ("stranger", "new2")], ids=["is in use", "is out of date"])
+def test_an_address_of_a_member_that_the_reply_lacks_is_still_searched_and_does_no_harm(servers, n2, leader):
+    """After all machines have moved, it is the reply that is out of date."""
+    servers.now(n1="n2", n2="leads")
+    client = servers.client()
+    servers.now(n1="leads")
+    servers.members = MembersReply(("n1=n1:1", "n2=new2:1"))
+    client.members()
+    servers.now(**{"n2": n2, leader: "leads"})
+    assert client.query(b"") == leader.encode()
+
+
 def test_forgetting_a_server_does_not_change_whose_turn_it_is(servers):
     client = servers.client()
     for leader in ("n2", "n3", "n4"):

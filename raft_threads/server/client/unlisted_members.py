@@ -32,7 +32,7 @@ class UnlistedMembers:
         self._runtime = runtime
         # Whose address each one is. A server may have two: localhost in our list, and 127.0.0.1 in a redirect.
         self._server_at = {address: server for server, address in listed.items()}
-        # The members that `listed` lacks, and the thread that last asked each.
+        # The members' addresses, and the thread that last asked each. `search` skips those that calls try in turn.
         self._addresses: set[Address] = set()
         self._askers: dict[Address, Any] = {}
 
@@ -52,12 +52,12 @@ class UnlistedMembers:
         members = [member.partition("=") for member in (*reply.members, *(reply.new_members or ()))]
         told = {address: server for server, _, text in members if (address := _usable_address(text))}
         # A listed server keeps its address: the client may be unable to reach the one that the servers use.
-        learned = {address: server for address, server in told.items() if server not in self._listed}
-        self._server_at.update(learned)
-        self._addresses = set(learned)
-        # After all machines have moved, the reply has their old addresses, so it may lack even the sender's.
-        sender_stays = any(server == self.server_at(sender) for server, _, _ in members)
-        self._connections.keep_only([*told, sender] if sender_stays else told)
+        self._server_at.update({address: server for address, server in told.items() if server not in self._listed})
+        # After all machines have moved, the reply has their old addresses. So the search, which can do no harm, keeps
+        # all addresses of a member, and calls stay with the sender.
+        ids = {server for server, _, _ in members}
+        self._addresses = {address for address, server in self._server_at.copy().items() if server in ids}
+        self._connections.keep_only([*told, sender] if self.server_at(sender) in ids else told)
 
     def search(self, timeout: float, seen: Seen) -> None:
         """Ask the unlisted members who leads, each in a thread of its own.
