@@ -107,7 +107,7 @@ WRONG_TYPES = {
         "append_entries",
         "me.log.append(entry)",
         "me.log.append(request.entries)",
-        r"append needs a LogEntry, but got the tuple \(LogEntry\(.*use me.log.extend",
+        r"me.log needs a LogEntry, but got the tuple \(LogEntry\(.*use me.log.extend",
     ),
     "only the command": (
         "apply",

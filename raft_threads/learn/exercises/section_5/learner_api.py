@@ -93,9 +93,8 @@ class Log:
 
     def append(self, entry: LogEntry) -> None:
         """Append an entry. Its index must be the next one."""
-        if isinstance(entry, (list, tuple)):
-            raise TypeError(f"{needs_an_entry('me.log.append', entry)}; to append several, use me.log.extend")
-        self.real.append(_checked(entry))
+        advice = "; to append several, use me.log.extend" if isinstance(entry, (list, tuple)) else ""
+        self.real.append(_checked(entry, advice))
 
     def extend(self, entries: Iterable[LogEntry]) -> None:
         """Append each of `entries`."""
@@ -123,9 +122,9 @@ def needs_an_entry(what: str, given: object) -> str:
     return f"{what} needs a LogEntry, but got the {type(given).__name__} {textwrap.shorten(repr(given), 100)}"
 
 
-def _checked(entry: LogEntry) -> LogEntry:
-    if not isinstance(entry, LogEntry):
-        raise TypeError(needs_an_entry("me.log", entry))
+def _checked(entry: LogEntry, advice: str = "") -> LogEntry:
+    if not hasattr(entry, "line"):  # not `isinstance`: the log accepts any object with the fields of an entry
+        raise TypeError(needs_an_entry("me.log", entry) + advice)
     return entry
 
 
