@@ -11,7 +11,7 @@ from one_file_servers import IDLES, PUT_WAITS
 
 from raft_threads.learn.clusters.free_ports import free_ports
 from raft_threads.learn.exercises.threads import command, optional_parts
-from raft_threads.learn.exercises.threads.lone_server import Habits, habits_of
+from raft_threads.learn.exercises.threads.lone_server import Habits, habits_of, request_without_reply
 
 
 @pytest.fixture
@@ -74,11 +74,15 @@ def test_a_put_that_waits_for_the_next_command_is_not_green(server, say, gives_u
             "self.state.current_term ==",
             r"put\(.*\) returned None, but .* True once",
         ),
-        ("return reply", "reply", "`answer` returns None .* must always return the reply"),
+        (
+            "return reply",
+            "reply",
+            "`answer` returns None for the AppendEntries of a newer term. It must always return the reply",
+        ),
         (
             "            self.save()\n            return reply",
             "                self.save()\n                return reply",
-            "`answer` returns None",
+            "`answer` returns None for the AppendEntries of an old term",
         ),
     ],
     ids=["put", "answer", "answer, if the timer runs on"],
@@ -87,6 +91,12 @@ def test_a_forgotten_return_is_named_and_no_other_thread_is_blamed(server, say, 
     solve(server, say, ours, theirs)
     code, out, _ = say("run_demo.py", "exercise", "check", server.parent)
     assert code == 1 and re.search(says, " ".join(out.split())) and "ask_for_votes" not in out, out
+
+
+def test_breakpoints_are_ignored_while_a_forgotten_reply_is_looked_for(server, say, monkeypatch):
+    solve(server, say, "return reply", "breakpoint()")
+    monkeypatch.setattr(sys, "breakpointhook", lambda: 1 / 0)
+    assert request_without_reply(str(server)) == "AppendEntries of a newer term"
 
 
 def test_a_bare_return_on_a_follower_is_green_and_is_not_blamed_for_another_mistake(server, say, monkeypatch):

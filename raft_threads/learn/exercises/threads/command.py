@@ -31,7 +31,6 @@ NOT_ALONE = (
     "The election timer and the optional parts were not checked. For that, we run one server alone, and need `TIMING`, "
     "`call` and `answer` to work as they do in first_server.py."
 )
-RETURNS_NONE = '`answer` returns None if `kind` is "{kind}", but it must always return the reply: the {kind}Reply.'
 INTRODUCTION = '''\
 """A Raft server whose threads are yours to write: the five methods that raise NotImplementedError.
 
@@ -150,9 +149,11 @@ def check(path: Path) -> bool:
         seed, report = first_failure(path, SEEDS)
         habits = None if report.caption else habits_of(str(path))
         # The picture would show the peer's thread, which can't use that None.
-        may_lack_a_reply = report.caption and ("NoneType" in report.caption or not report.commands)
-        if may_lack_a_reply and (kind := request_without_reply(str(path))):
-            report = Report(report.commands, RETURNS_NONE.format(kind=kind))
+        may_lack_a_reply = "NoneType" in report.caption or (report.caption and not (report.commands or report.rules))
+        if may_lack_a_reply and (request := request_without_reply(str(path))):
+            report = Report(
+                report.commands, f"`answer` returns None for the {request}. It must always return the reply."
+            )
     except CannotSimulate as error:
         raise ExerciseError(str(error)) from error
     except BdbQuit as error:

@@ -5,10 +5,12 @@ A cluster hides such mistakes, because they only make it slower. We replace the 
 
 from __future__ import annotations
 
+import sys
 from contextlib import suppress
 from typing import Any, Callable, NamedTuple, Optional
 
 from raft_threads.learn.exercises.threads import optional_parts
+from raft_threads.learn.rules.rule import replaced
 from raft_threads.learn.simulation.one_file.explain import Mistake
 from raft_threads.learn.simulation.one_file.imports import Program
 from raft_threads.learn.simulation.one_file.records import CannotSimulate, ServerThread
@@ -90,9 +92,14 @@ def habits_of(path: str) -> Optional[Habits]:
 
 
 def request_without_reply(path: str) -> str:
-    """Return the kind of request for which the `answer` in this file returns None; or nothing."""
+    """Return a request for which the `answer` in this file returns None, in words; or nothing."""
+    import pdb  # here, since only a red check needs it
+
+    def ignore(*values: Any, **options: Any) -> None:
+        """The learner's breakpoints were meant for the run that has failed."""
+
     run = _AskedServer(Program(path))
-    with suppress(CannotSimulate):
+    with suppress(CannotSimulate), replaced(sys, "breakpointhook", ignore), replaced(pdb, "set_trace", ignore):
         run.play()
     return run.unanswered
 
@@ -247,4 +254,5 @@ class _AskedServer(LoneServer):
         for rule in reversed(TIMER_RULES):
             request = rule.request(self.servers[-1], self._newer_term())
             if self._server.answer(type(request).__name__, list(request)) is None:
-                self.unanswered = type(request).__name__
+                self.unanswered = f"{type(request).__name__} of {'a newer' if request.term else 'an old'} term"
+                return
