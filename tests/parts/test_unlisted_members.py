@@ -249,9 +249,18 @@ def test_an_address_of_a_member_that_the_reply_lacks_is_still_searched_and_does_
     client = servers.client()
     servers.now(n1="leads")
     servers.members = MembersReply(("n1=n1:1", "n2=new2:1"))
-    client.members()
+    assert client.members() == client.members()
     servers.now(**{"n2": n2, leader: "leads"})
     assert client.query(b"") == leader.encode()
+
+
+def test_an_address_that_only_an_earlier_reply_had_is_not_searched(servers):
+    """A copy of the cluster may run there by now, and it has the same id."""
+    client = servers.client()
+    servers.members = MembersReply(("n1=n1:1", "n2=new2:1"))
+    client.members()
+    servers.now(n2="leads", new2="leads")
+    assert client.query(b"") == b"new2" and "n2" not in servers.dialled
 
 
 def test_forgetting_a_server_does_not_change_whose_turn_it_is(servers):

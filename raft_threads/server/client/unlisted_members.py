@@ -35,6 +35,8 @@ class UnlistedMembers:
         # The members' addresses, and the thread that last asked each. `search` skips those that calls try in turn.
         self._addresses: set[Address] = set()
         self._askers: dict[Address, Any] = {}
+        # The addresses at which calls have tried a server that is still a member.
+        self._used: set[Address] = set()
 
     def server_at(self, address: Address) -> str:
         """Return the id of the server at `address`, or the address itself if no server has told us the id."""
@@ -52,11 +54,14 @@ class UnlistedMembers:
         members = [member.partition("=") for member in (*reply.members, *(reply.new_members or ()))]
         told = {address: server for server, _, text in members if (address := _usable_address(text))}
         # A listed server keeps its address: the client may be unable to reach the one that the servers use.
-        self._server_at.update({address: server for address, server in told.items() if server not in self._listed})
-        # After all machines have moved, the reply has their old addresses. So the search, which can do no harm, keeps
-        # all addresses of a member, and calls stay with the sender.
+        learned = {address: server for address, server in told.items() if server not in self._listed}
+        self._server_at.update(learned)
+        # After all machines have moved, the reply has their old addresses. So the search keeps those that calls have
+        # used for a member, and calls stay with the sender.
         ids = {server for server, _, _ in members}
-        self._addresses = {address for address, server in self._server_at.copy().items() if server in ids}
+        of_members = [address for address, server in self._server_at.copy().items() if server in ids]
+        self._used = {address for address in of_members if address in self._used or self._connections.knows(address)}
+        self._addresses = {*learned, *self._used}
         self._connections.keep_only([*told, sender] if self.server_at(sender) in ids else told)
 
     def search(self, timeout: float, seen: Seen) -> None:
