@@ -375,11 +375,13 @@ class Farewell:
         self.client.close()
         self.client._timeout = 0.1
         self.wants_status = sys.argv[2] == "status"
+        # On Windows, Python's own `time.sleep` fails at exit.
+        self.failures = (NotExecuted, RuntimeError, *([OSError] if sys.platform == "win32" else []))
 
     def __del__(self):
         try:
             self.client.status() if self.wants_status else self.client.get("x")
-        except (NotExecuted, RuntimeError):
+        except self.failures:
             print("it failed")
 
 farewell = Farewell()
@@ -396,4 +398,4 @@ def test_a_program_ends_even_if_a_call_in_its_last_del_needs_a_thread(host, call
     no_leader = Refusal(Outcome.NOT_LEADER, "not the leader")
     with Listening(lambda sender, request: members if request == MembersRequest() else no_leader) as n1:
         ended = run_code(CALLS_AT_EXIT, f"n1={host}:{n1.address.port}", call)
-    assert (ended.returncode, ended.stdout) == (0, "it failed\n")
+    assert (ended.returncode, ended.stdout) == (0, "it failed\n"), ended.stderr
