@@ -254,13 +254,10 @@ class FileStorage:
 
     def _load_term_and_vote(self) -> tuple[int, Optional[str]]:
         path = self._directory / "term_and_vote"
+        advice = f"without it, the server could vote twice in a term; {RESTORE_OR_REJOIN}"
         try:
             return parse_term_and_vote(self._contents("term_and_vote"))
         except FileNotFoundError as error:
-            raise StorageError(
-                f"{path} is missing; without it, the server could vote twice in a term; restore it"
-            ) from error
+            raise StorageError(f"{path} is missing; {advice}") from error
         except BadLine as error:
-            raise StorageError(
-                f"{path} is damaged (line 1: {error}); without it, the server could vote twice in a term; restore it"
-            ) from error
+            raise StorageError(f"{path} is damaged (line 1: {error}); {advice}") from error
