@@ -287,6 +287,24 @@ def welcome_of_format_2(server):
 
 
 @pytest.mark.parametrize("n1_at_first", ["leads", "n2"])
+def test_a_client_that_gets_the_members_before_the_first_commit_survives_its_listed_server(servers, n1_at_first):
+    servers.now(n1=n1_at_first, n2="leads")
+    servers.welcome = lambda server: welcome_with("ours" if servers.time.monotonic() > 0.1 else None)(server)
+    client = servers.client()
+    assert servers.time.monotonic() < 0.2
+    servers.time.sleep(1)
+    servers.now(n2="leads")
+    assert client.query(b"") == b"n2"
+
+
+@pytest.mark.parametrize("timeout, seconds", [(60, 1), (0.25, 0.25)])
+def test_a_leader_that_never_commits_delays_the_members_by_a_second_and_not_past_the_timeout(servers, timeout, seconds):
+    servers.welcome = welcome_with(None)
+    servers.client(timeout=timeout)
+    assert servers.time.monotonic() <= seconds
+
+
+@pytest.mark.parametrize("n1_at_first", ["leads", "n2"])
 @pytest.mark.parametrize("second_connection", ["comes too early", "fails"])
 def test_without_a_cluster_id_an_unlisted_member_gets_no_command(servers, n1_at_first, second_connection):
     def too_early(server):

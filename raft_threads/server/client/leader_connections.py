@@ -15,6 +15,9 @@ from raft_threads.server.network.connection import CannotConnect, Connect, Conne
 from raft_threads.server.network.dialling import means_down
 from raft_threads.server.system.runtime import Runtime
 
+# How often a client asks a new leader whether the cluster has an id by now (seconds).
+ASK_FOR_ID_EVERY = 0.02
+
 
 class LeaderConnections:
     """The connections of a client. Each of its threads takes one for a request, and then gives it back."""
@@ -22,6 +25,7 @@ class LeaderConnections:
     def __init__(self, servers: Iterable[Address], connect: Connect, runtime: Runtime) -> None:
         """Begin with `servers`, at least one. `connect` opens a connection to one of them."""
         self._connect = connect
+        self._time = runtime.time
         self._listed = tuple(servers)
         self._lock = runtime.threading.Lock()  # guards all below
         # The servers to ask in turn while no leader is known. Clients begin with a random one (§8).
@@ -114,15 +118,22 @@ class LeaderConnections:
                 self._idle.append(connection)
 
     def learn_cluster_id(self, leader: Address, timeout: float) -> None:
-        """Connect once more to a `leader` whose Welcome came too early, so that `OneCluster` gets the id.
+        """Connect again to a `leader` whose Welcome came too early, so that `OneCluster` gets the id.
 
-        If that fails, forget the added servers, because we couldn't tell them from those of another cluster.
+        Once may not suffice, because a leader answers `members` even before its first commit. Without an id after
+        `timeout` seconds, forget the added servers, because we couldn't tell them from those of another cluster.
         """
+        end = self._time.monotonic() + timeout
         with suppress(CannotConnect):
-            connection = self._connect(leader, timeout)
-            self.answered(leader, connection)
-            if not came_too_early(connection):
-                return
+            while timeout > 0:
+                connection = self._connect(leader, timeout)
+                if not came_too_early(connection):
+                    self.answered(leader, connection)
+                    return
+                connection.close()
+                timeout = end - self._time.monotonic() - ASK_FOR_ID_EVERY
+                if timeout > 0:
+                    self._time.sleep(ASK_FOR_ID_EVERY)
         self.keep_only(())
 
     def did_not_lead(self, address: Address, connection: Optional[Connection]) -> None:
