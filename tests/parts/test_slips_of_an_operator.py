@@ -218,7 +218,7 @@ def test_first_servers_that_were_started_with_join_say_so_and_can_start_again_wi
         assert [note[:2] for note in notes] == ["n2", "n3"] and "none of them leads" in count
         assert all("members add" in note and "without --join" in note for note in notes)
         assert all("if the cluster has never had one" in note for note in notes)  # or it might found a second one
-        with pytest.raises(StorageError, match="never had a leader, give it a new --data-dir") as refusal:
+        with pytest.raises(StorageError, match="never had a leader, first stop all servers") as refusal:
             server("n2", "n2")
         with server("n2", "new-n2"), server("n3", "new-n3"), Client(cluster, timeout=PATIENCE) as client:
             assert "members add" not in status(say, cluster)[1]
@@ -229,6 +229,8 @@ def test_first_servers_that_were_started_with_join_say_so_and_can_start_again_wi
     quoted = "start it without --join, with the whole list of servers"
     for advice in (*notes, str(refusal.value), *(line for line in caplog.messages if "does not vote" in line)):
         assert quoted in advice and "a new --data-dir" in advice
+        # If n3 ran on while n2 restarts, it would acknowledge entries, and lose them with its directory.
+        assert "first stop all servers that were started with --join" in advice
     assert f'**"{quoted}"**' in SERVER_MD.read_text(encoding="utf-8")
 
 

@@ -21,9 +21,11 @@ REJOIN = (
 )
 RESTORE_OR_REJOIN = f"restore the directory as it was when the server last stopped, or {REJOIN}"
 EMPTY_IF_NEW = f"use an empty --data-dir if this server is new; otherwise {RESTORE_OR_REJOIN}"
-# The old directory remembers --join, and a server that lists only itself would start a cluster of its own.
+# The old directory remembers --join, and a server that lists only itself would start a cluster of its own. A server
+# that runs on meanwhile would acknowledge the first leader's entries, and then lose them with its directory.
 START_AS_FIRST_SERVER = (
-    "give it a new --data-dir, and start it without --join, with the whole list of servers in --cluster"
+    "first stop all servers that were started with --join; then give this one a new --data-dir, and start it without "
+    "--join, with the whole list of servers in --cluster"
 )
 
 
