@@ -297,6 +297,19 @@ def test_a_client_that_gets_the_members_before_the_first_commit_survives_its_lis
     assert client.query(b"") == b"n2"
 
 
+def test_a_call_that_waits_for_the_id_does_not_overwrite_the_members_that_another_thread_learns(servers):
+    servers.welcome, servers.members = welcome_with(None), MembersReply(SEVEN.members[:1])
+    client = Client(parse_cluster("n1=n1:1"), connect=servers.connect, runtime=servers.runtime)
+    early = servers.runtime.threading.Thread(target=client.members)
+    early.start()
+    servers.time.sleep(0.01)
+    servers.welcome, servers.members = welcome_with("ours"), SEVEN
+    client.members()
+    early.join()
+    servers.now(n2="leads")
+    assert client.query(b"") == b"n2"
+
+
 @pytest.mark.parametrize("timeout, seconds", [(60, 1), (0.25, 0.25)])
 def test_a_leader_that_never_commits_delays_the_members_by_a_second_and_not_past_the_timeout(servers, timeout, seconds):
     servers.welcome = welcome_with(None)

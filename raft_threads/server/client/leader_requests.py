@@ -210,10 +210,10 @@ class LeaderRequests:
             self._connections.answered(address, connection)
             enough = 4 * (self._time.monotonic() - began) / ATTEMPT_TIMEOUT  # the next one may take longer
             self._stretch = max(1.0, min(stretch, enough))
-            if came_too_early(connection):
-                self._connections.learn_cluster_id(address, max(0.01, min(to_connect, deadline.remaining())))
             if isinstance(answer, MembersReply):
                 self._unlisted.learn(answer, address)
+            if came_too_early(connection):
+                self._connections.learn_cluster_id(address, max(0.01, min(to_connect, deadline.remaining())))
             return answer
         if isinstance(answer, Refusal) and answer.outcome is not Outcome.NOT_LEADER:
             seen.leader_answered = True
