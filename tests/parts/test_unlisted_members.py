@@ -297,6 +297,12 @@ def test_a_client_that_gets_the_members_before_the_first_commit_survives_its_lis
     assert client.query(b"") == b"n2"
 
 
+def test_only_a_call_that_returns_members_waits_for_the_id(servers):
+    servers.welcome = welcome_with(None)
+    Client(parse_cluster("n1=n1:1"), connect=servers.connect, runtime=servers.runtime).query(b"")
+    assert servers.time.monotonic() == 0
+
+
 def test_a_call_that_waits_for_the_id_does_not_overwrite_the_members_that_another_thread_learns(servers):
     servers.welcome, servers.members = welcome_with(None), MembersReply(SEVEN.members[:1])
     client = Client(parse_cluster("n1=n1:1"), connect=servers.connect, runtime=servers.runtime)

@@ -117,23 +117,24 @@ class LeaderConnections:
             else:
                 self._idle.append(connection)
 
-    def learn_cluster_id(self, leader: Address, timeout: float) -> None:
+    def learn_cluster_id(self, leader: Address, timeout: float, retry: bool) -> None:
         """Connect again to a `leader` whose Welcome came too early, so that `OneCluster` gets the id.
 
-        Once may not suffice, because a leader answers `members` even before its first commit. Without an id after
-        `timeout` seconds, forget the added servers, because we couldn't tell them from those of another cluster.
+        With `retry`, go on for `timeout` seconds: a leader answers `members` even before its first commit. If we get
+        no id, forget the added servers, because we couldn't tell them from those of another cluster.
         """
         end = self._time.monotonic() + timeout
         with suppress(CannotConnect):
-            while timeout > 0:
+            while True:
                 connection = self._connect(leader, timeout)
                 if not came_too_early(connection):
                     self.answered(leader, connection)
                     return
                 connection.close()
                 timeout = end - self._time.monotonic() - ASK_FOR_ID_EVERY
-                if timeout > 0:
-                    self._time.sleep(ASK_FOR_ID_EVERY)
+                if timeout <= 0 or not retry:
+                    break
+                self._time.sleep(ASK_FOR_ID_EVERY)
         self.keep_only(())
 
     def did_not_lead(self, address: Address, connection: Optional[Connection]) -> None:

@@ -213,7 +213,8 @@ class LeaderRequests:
             if isinstance(answer, MembersReply):
                 self._unlisted.learn(answer, address)
             if came_too_early(connection):
-                self._connections.learn_cluster_id(address, max(0.01, min(to_connect, deadline.remaining())))
+                to_connect = max(0.01, min(to_connect, deadline.remaining()))
+                self._connections.learn_cluster_id(address, to_connect, retry=kind is MembersReply)
             return answer
         if isinstance(answer, Refusal) and answer.outcome is not Outcome.NOT_LEADER:
             seen.leader_answered = True
