@@ -404,6 +404,7 @@ def test_a_client_that_came_before_the_first_commit_can_tell_its_member_from_a_s
 CALLS_AT_EXIT = """
 import sys
 from raft_threads import Client, NotExecuted, parse_cluster
+from raft_threads.server.network import dialling
 
 class Farewell:
     def __init__(self):
@@ -422,6 +423,7 @@ class Farewell:
             print("it failed")
 
 farewell = Farewell()
+dialling._look_ups.guard.acquire()  # as if Python had stopped a daemon thread that held it
 """
 
 

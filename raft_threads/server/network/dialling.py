@@ -7,6 +7,7 @@ import re
 import selectors
 import socket
 import struct
+import sys
 import threading
 from collections.abc import Iterator
 from concurrent.futures import Future, wait
@@ -20,7 +21,6 @@ from raft_threads.server.system import platforms
 from raft_threads.server.system.forks import keep_from_children
 from raft_threads.server.system.platforms import describe_error
 from raft_threads.server.system.running_time import CLOCK
-from raft_threads.server.system.runtime import start_unless_finalizing
 
 # Nothing wakes a thread that is connecting, so it looks this often whether its server stops (seconds).
 CHECK_STOP_EVERY = 0.3
@@ -135,6 +135,8 @@ def resolve(address: Address, timeout: float, interruption: Optional[Interruptio
     """
     if re.fullmatch("[0-9.]+|.*:.*", address.host):
         return [address]
+    if sys.is_finalizing():  # no thread can start, and Python may have stopped one that held the guard
+        raise OSError(f"cannot look up {address.host} while the program exits")
     with _look_ups.guard:
         answer = _look_ups.answers.get(address)
         if answer is None:
@@ -143,8 +145,8 @@ def resolve(address: Address, timeout: float, interruption: Optional[Interruptio
                 target=_look_up, args=(address, answer), name=f"look-up-{address.host}", daemon=True
             )
             try:
-                start_unless_finalizing(thread)
-            except RuntimeError as error:  # the system has no thread left, or the program exits
+                thread.start()
+            except RuntimeError as error:  # the system has no thread left
                 raise OSError(f"cannot look up {address.host}: {error}") from error
             _look_ups.answers[address] = answer
     deadline = CLOCK.monotonic() + timeout
