@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 
 from raft_threads.learn.exercises.exercise import all_exercises
-from raft_threads.learn.exercises.rule_or_module.run_tests import check
+from raft_threads.learn.exercises.rule_or_module import run_tests
+from raft_threads.learn.exercises.rule_or_module.run_tests import check, stages_of
 from raft_threads.learn.exercises.rule_or_module.scratch_copy import make_scratch
 
 EXERCISES = all_exercises()
@@ -29,6 +30,12 @@ def copy_for(name: str) -> Path:
     """Make a scratch copy where commands run; return the file in which to write."""
     make_scratch(EXERCISES[name], Path("copy"))
     return Path("copy") / EXERCISES[name].path
+
+
+def run_only_stage(number: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let `check` run only this stage, and not the optional tests: they take longer, and never change its verdict."""
+    monkeypatch.setattr(run_tests, "stages_of", lambda *written: stages_of(*written)[number - 1 : number])
+    monkeypatch.setattr(run_tests, "what_is_left_out", lambda *_: "")
 
 
 def checked(name: str) -> tuple[bool, str]:

@@ -17,12 +17,12 @@ from pathlib import Path
 
 import pytest
 from commands_in_process import Say
-from scratch_copies import EMPTY, EXERCISES, RIGHT, RULE, WHOLE_CHECK, checked, copy_for
+from scratch_copies import EMPTY, EXERCISES, RIGHT, RULE, WHOLE_CHECK, checked, copy_for, run_only_stage
 from systems import DIFF, PYTHON, quoted, windows_lacks
 
 from raft_threads.learn.exercises import command
 from raft_threads.learn.exercises.exercise import MODULES, emptied, functions_in, missing_in, read_source
-from raft_threads.learn.exercises.rule_or_module import run_tests, scratch_copy
+from raft_threads.learn.exercises.rule_or_module import scratch_copy
 from raft_threads.learn.exercises.rule_or_module.pytest_plugin import function_in
 from raft_threads.learn.exercises.rule_or_module.run_tests import check, failures_in, run, stages_of
 from raft_threads.learn.exercises.rule_or_module.scratch_copy import make_scratch
@@ -112,7 +112,7 @@ def test_right_and_wrong_are_told_apart_whatever_else_is_in_the_copy(monkeypatch
     for folder in ("", "paper", "cluster"):
         (Path("copy") / "tests" / folder / "conftest.py").write_text(CHEATING, encoding="utf-8")
     text = path.read_text(encoding="utf-8")
-    monkeypatch.setattr(run_tests, "stages_of", lambda *written: stages_of(*written)[:1])
+    run_only_stage(1, monkeypatch)
     said = {}
     for solution in ("    return True\n", ELSEWHERE, RIGHT):
         path.write_text(text.replace(EMPTY, solution), encoding="utf-8")
@@ -223,7 +223,7 @@ def test_the_papers_own_way_to_decrement_next_index_is_right(monkeypatch: pytest
     """§5.3. It is only slower: one entry at a time."""
     path = copy_for("F2.Leaders.3.2")
     path.write_text(re.sub(r"    raise NotImplementedError.*\n", BY_ONE, path.read_text("utf-8")), "utf-8")
-    monkeypatch.setattr(run_tests, "stages_of", lambda *written: stages_of(*written)[1:2])
+    run_only_stage(2, monkeypatch)
     passed, said = checked("F2.Leaders.3.2")
     assert passed and said.startswith("1. all tests of this part of the paper: green"), said
 
@@ -254,7 +254,7 @@ def test_a_function_of_two_rules_is_judged_by_the_rule_of_the_exercise(
 ) -> None:
     path = copy_for(name)
     path.write_text(re.sub(r"    raise NotImplementedError.*\n", WITHOUT_SNAPSHOTS, path.read_text("utf-8")), "utf-8")
-    monkeypatch.setattr(run_tests, "stages_of", lambda *written: stages_of(*written)[:1])
+    run_only_stage(1, monkeypatch)
     passed, said = checked(name)
     assert passed == is_right, said
 
@@ -281,7 +281,7 @@ def test_another_encoding_is_one_line_that_says_what_to_do(say: Say) -> None:
 def test_a_module_is_written_function_by_function(monkeypatch: pytest.MonkeyPatch) -> None:
     left = [name for name in EXERCISES["sessions"].functions if name != "remembered_reply"]
     copy_for("sessions").write_text(emptied((ROOT / EXERCISES["sessions"].path).read_text("utf-8"), left), "utf-8")
-    monkeypatch.setattr(run_tests, "stages_of", lambda *written: stages_of(*written)[:1])
+    run_only_stage(1, monkeypatch)
     passed, said = checked("sessions")
     assert not passed
     assert re.match(rf"1\. .*: green, .*\nNot written yet: {len(left)} of {len(left) + 1}\. Next:\n", said)

@@ -7,11 +7,9 @@ from pathlib import Path
 
 import pytest
 from commands_in_process import Say
-from scratch_copies import EXERCISES, WHOLE_CHECK
+from scratch_copies import EXERCISES, WHOLE_CHECK, run_only_stage
 
 from raft_threads.learn.exercises.exercise import FORMER_NAMES, exercise_named
-from raft_threads.learn.exercises.rule_or_module import run_tests
-from raft_threads.learn.exercises.rule_or_module.run_tests import stages_of
 
 # Solutions in the files of an earlier release, which had other names for modules, fields and methods.
 OF_AN_EARLIER_RELEASE = {
@@ -78,7 +76,7 @@ def test_what_was_written_in_a_copy_of_then_is_still_right(
     name: str, say: Say, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     copy_of_then(name, *OF_AN_EARLIER_RELEASE[name])
-    monkeypatch.setattr(run_tests, "stages_of", lambda *written: stages_of(*written)[:1])
+    run_only_stage(1, monkeypatch)
     code, said, _ = say("run_demo.py", "exercise", "check", "copy")
     assert code == 0 and "All green." in said, said
 

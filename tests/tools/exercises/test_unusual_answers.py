@@ -7,12 +7,11 @@ import sys
 from pathlib import Path
 
 import pytest
-from scratch_copies import EMPTY, EXERCISES, RIGHT, RULE, WHOLE_CHECK, checked, copy_for
+from scratch_copies import EMPTY, EXERCISES, RIGHT, RULE, WHOLE_CHECK, checked, copy_for, run_only_stage
 from terminals import Terminal
 
 from raft_threads.learn.exercises.exercise import PROJECT, read_source
 from raft_threads.learn.exercises.rule_or_module import run_tests
-from raft_threads.learn.exercises.rule_or_module.run_tests import stages_of
 from raft_threads.learn.exercises.rule_or_module.scratch_copy import make_scratch
 
 
@@ -20,7 +19,7 @@ def said_of(body: str, monkeypatch: pytest.MonkeyPatch, *edit: str) -> tuple[boo
     """Return what the first stage says of RULE's function with this body."""
     path = copy_for(RULE)
     path.write_text(read_source(path).replace(EMPTY, body).replace(*edit or ("", "")), encoding="utf-8")
-    monkeypatch.setattr(run_tests, "stages_of", lambda *written: stages_of(*written)[:1])
+    run_only_stage(1, monkeypatch)
     return checked(RULE)
 
 
