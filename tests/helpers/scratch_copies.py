@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import io
 from pathlib import Path
+from unittest import mock
 
 import pytest
 
 from raft_threads.learn.exercises.exercise import all_exercises
-from raft_threads.learn.exercises.rule_or_module import run_tests
+from raft_threads.learn.exercises.rule_or_module import run_tests, scratch_copy
 from raft_threads.learn.exercises.rule_or_module.run_tests import check, stages_of
 from raft_threads.learn.exercises.rule_or_module.scratch_copy import make_scratch
 
@@ -27,8 +28,12 @@ def last(log):
 
 
 def copy_for(name: str) -> Path:
-    """Make a scratch copy where commands run; return the file in which to write."""
-    make_scratch(EXERCISES[name], Path("copy"))
+    """Make a scratch copy where commands run; return the file in which to write.
+
+    It has only the files that `check` reads. On a slow disk, to copy all the others takes longer than the check.
+    """
+    with mock.patch.object(scratch_copy, "COPIED", [EXERCISES[name].path]):
+        make_scratch(EXERCISES[name], Path("copy"))
     return Path("copy") / EXERCISES[name].path
 
 

@@ -108,7 +108,8 @@ def test_a_scratch_copy_is_made_and_the_learner_is_told_how_to_go_on(say: Say, t
 @pytest.mark.usefixtures("say")
 def test_right_and_wrong_are_told_apart_whatever_else_is_in_the_copy(monkeypatch: pytest.MonkeyPatch) -> None:
     """Tests, and all but the functions to be written, are the project's: a conftest.py in the copy changes nothing."""
-    path = copy_for(RULE)
+    make_scratch(EXERCISES[RULE], Path("copy"))
+    path = Path("copy") / EXERCISES[RULE].path
     for folder in ("", "paper", "cluster"):
         (Path("copy") / "tests" / folder / "conftest.py").write_text(CHEATING, encoding="utf-8")
     text = path.read_text(encoding="utf-8")
