@@ -59,7 +59,9 @@ class Caller:
         welcome = Welcome(self._hello.cluster, self._server)
         cluster_id = self._identity().cluster_id
         asks = self.peer is None and self._hello.first_servers is not None
-        if not asks or cluster_id == NO_ID:
+        # The default `identity` is the class itself, so it never learns an id, and clients must not wait for one.
+        never_has_an_id = cluster_id == NO_ID or self._identity is ClusterIdentity
+        if not asks or never_has_an_id:
             return welcome
         return welcome._replace(cluster_id=cluster_id, members=members)
 
