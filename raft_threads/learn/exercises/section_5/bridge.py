@@ -157,7 +157,9 @@ class Bridge:
             self.call("hear_leader", state)
             if state.role is not Role.LEADER:
                 state.leader_id = request.leader_id
+        before = state.log.entries_between(request.prev_log_index + 1, state.log.last_index)
         success = self.decide("append_entries", state, request)
+        _undo_copying(state.log, request, before)
         if success and request.term < state.current_term:
             wrong = f"accepts a request of term {request.term}, but {state.id} is in term {state.current_term}"
             self.functions.refuse("append_entries", wrong)
@@ -255,6 +257,22 @@ class Bridge:
         saved = self.functions.run("to_save", Server(State(**fields)))
         self.functions.must_return(dict, "to_save", saved)
         return saved
+
+
+def _undo_copying(log: Log, request: AppendEntries, before: list[LogEntry]) -> None:
+    """If the first new entry is a copy, put the request's own in its place. `before` followed prev_log_index.
+
+    The emitter looks for that very object to tell where a deletion began.
+    """
+    now = log.entries_between(request.prev_log_index + 1, log.last_index)
+    kept = sum(entry is old for entry, old in zip(now, before))
+    new, sent = now[kept:], request.entries[kept:]
+    if new and sent and new[0] is not sent[0] and new[0] == sent[0]:
+        saved_index = log.saved_index
+        log.delete_from(sent[0].index)
+        for entry in (sent[0], *new[1:]):
+            log.append(entry)
+        log.saved_index = saved_index  # or the swap would save entries that the learner's code leaves unsaved
 
 
 def with_another_entry(log: Log, index: int) -> Log:
