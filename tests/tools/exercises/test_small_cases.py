@@ -75,6 +75,11 @@ def test_a_vote_that_is_not_granted_again_gets_a_hint_about_equal_ids(tmp_path):
     assert "compare ids with `==`, not `is`" in " ".join(said.split())
 
 
+def test_a_follower_that_voted_for_the_loser_is_shown_in_a_cluster_where_that_can_happen(check_with):
+    said = check_with("rejects a leader that it voted against")
+    assert "voted_for=n3, log=[]" in said and "servers=[n1 n2 n3 n4 n5]" in said and "so n1 must accept" in said
+
+
 def test_a_candidate_that_fills_next_index_is_told_to_set_its_role_first(tmp_path):
     text = SOLVED.replace("me.role = LEADER", 'me.next_index["n2"] = 1')
     assert "set me.role first" in " ".join(wrong_case_in(text, tmp_path, "become_leader").split())

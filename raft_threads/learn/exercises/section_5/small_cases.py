@@ -102,7 +102,8 @@ def _any_server() -> Iterator[Box]:
 
 def no_leaders() -> Iterator[Case]:
     """Yield followers and candidates, in a term that can have a leader."""
-    return ((me, {}) for me in _any_server() if me.role is not LEADER and me.current_term > 0)
+    yield from ((me, {}) for me in _any_server() if me.role is not LEADER and me.current_term > 0)
+    yield _candidate(1, servers=FIVE, votes=2), {}  # n2's vote must not count in the next term
 
 
 def terms() -> Iterator[Case]:
@@ -121,6 +122,7 @@ def vote_requests() -> Iterator[Case]:
                 yield me, {"request": request}
                 if me.voted_for is None and (last_term, last_index) >= (term_at(me.log, len(me.log)), len(me.log)):
                     yield me._replace(voted_for="n2"), {"request": request}
+                    yield me._replace(voted_for="n1"), {"request": request}  # it was a candidate in this term
 
 
 def logs_to_compare() -> Iterator[Case]:
@@ -168,6 +170,14 @@ def _logs_and_leaders() -> Iterator[tuple[Terms, Terms, int]]:
             yield log, leaders_log, sum(ours == theirs for ours, theirs in zip(log, leaders_log))
 
 
+def _followers_that_get(request: AppendEntries, log: Terms, commit_index: int) -> Iterator[Case]:
+    me = Box(FOLLOWER, request.term, None, log, commit_index)
+    yield me, {"request": request}
+    if len(log) <= 1:  # enough where only the vote matters
+        for loser in ("n3", "n1"):  # it takes five servers for n2 to win without n1 and n3
+            yield me._replace(voted_for=loser, servers=FIVE), {"request": request}
+
+
 def append_requests() -> Iterator[Case]:
     """Yield any part of any leader's log, so also requests that are late, and requests of a deposed leader."""
     # Many leaders send the same request. Unlike a set, a dict keeps the order.
@@ -184,7 +194,7 @@ def append_requests() -> Iterator[Case]:
             if len(log) + len(leaders_log) <= 3:
                 deposed[log, _append_entries(leaders_log, previous, last, 0, "n2")] = None
     for log, commit_index, request in current:
-        yield Box(FOLLOWER, request.term, None, log, commit_index), {"request": request}
+        yield from _followers_that_get(request, log, commit_index)
     for log, request in deposed:
         for me in _in_each_role(max((request.term + 1, *log)), log):
             yield me, {"request": request}
@@ -200,7 +210,7 @@ def accepted_requests() -> Iterator[Case]:
             if term >= term_at(log, len(log)) and max(len(log), len(leaders_log)) <= 3:
                 accepted[log, ours, _append_entries(leaders_log, previous, last, leaders, "n2")] = None
     for log, commit_index, request in accepted:
-        yield Box(FOLLOWER, request.term, None, log, commit_index), {"request": request}
+        yield from _followers_that_get(request, log, commit_index)
 
 
 def peers_to_send_to() -> Iterator[Case]:
