@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import shutil
 import subprocess
@@ -48,6 +49,7 @@ class ServerProcess:
         # Guards the two above. Notified of each line, and of the end.
         self._log = threading.Condition()
         command = [sys.executable, *PROGRAM, "serve", "--id", server, "--data-dir", str(data_dir.resolve())]
+        popen.setdefault("env", {"PYTHONBREAKPOINT": "0", **os.environ})  # the process has no terminal for a prompt
         with signals_held():
             self.process = subprocess.Popen(
                 [*command, "--cluster", format_cluster(addresses), *arguments],

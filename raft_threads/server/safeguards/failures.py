@@ -29,7 +29,7 @@ def of_thread(server: str, error: BaseException) -> Exception:
     if isinstance(error, RuntimeError) and python_is_ending(error):
         return no_thread_left(error)
     if has_left_the_debugger(error):
-        return BdbQuit()
+        return BdbQuit("the debugger has quit")
     if not isinstance(error, (StorageError, StateMachineError)):
         logger.error("%s: a thread failed", server, exc_info=error)
     return error if isinstance(error, Exception) else RuntimeError(f"a thread raised {error!r}")
