@@ -265,7 +265,8 @@ def _undo_copying(log: Log, request: AppendEntries, before: list[LogEntry]) -> N
     The emitter looks for that very object to tell where a deletion began.
     """
     now = log.entries_between(request.prev_log_index + 1, log.last_index)
-    kept = sum(entry is old for entry, old in zip(now, before))
+    # The learner may also copy the entries that stay. Those are still saved, unlike deleted ones.
+    kept = sum(entry is old or (entry == old and entry.index <= log.saved_index) for entry, old in zip(now, before))
     new, sent = now[kept:], request.entries[kept:]
     if new and sent and new[0] is not sent[0] and new[0] == sent[0]:
         saved_index = log.saved_index
