@@ -80,6 +80,10 @@ def test_a_follower_that_voted_for_the_loser_is_shown_in_a_cluster_where_that_ca
     assert "voted_for=n3, log=[]" in said and "servers=[n1 n2 n3 n4 n5]" in said and "so n1 must accept" in said
 
 
+def test_a_second_vote_is_shown_after_a_vote_for_another_server(tmp_path):
+    assert "voted_for=n3" in wrong_case_in(file_with("votes for every candidate"), tmp_path, "request_vote")
+
+
 def test_a_candidate_that_fills_next_index_is_told_to_set_its_role_first(tmp_path):
     text = SOLVED.replace("me.role = LEADER", 'me.next_index["n2"] = 1')
     assert "set me.role first" in " ".join(wrong_case_in(text, tmp_path, "become_leader").split())

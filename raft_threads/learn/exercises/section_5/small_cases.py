@@ -122,7 +122,8 @@ def vote_requests() -> Iterator[Case]:
                 yield me, {"request": request}
                 if me.voted_for is None and (last_term, last_index) >= (term_at(me.log, len(me.log)), len(me.log)):
                     yield me._replace(voted_for="n2"), {"request": request}
-                    yield me._replace(voted_for="n1"), {"request": request}  # it was a candidate in this term
+                    # A former candidate. With five servers it comes last, so that reports show the usual cases first.
+                    yield me._replace(voted_for="n1", servers=FIVE), {"request": request}
 
 
 def logs_to_compare() -> Iterator[Case]:
