@@ -52,6 +52,7 @@ def test_a_programs_own_increment_gets_the_words_that_it_asks_for(monkeypatch):
         """increment KEY BY: add any number."""
         calls.append((key, by))
 
+    do_increment.__qualname__ = "ClusterShell.do_increment"  # as in a subclass with the same name
     monkeypatch.setattr(ClusterShell, "do_increment", do_increment)
     with shell_on() as (_, type_in):
         type_in("increment n 1.5")
@@ -63,8 +64,9 @@ def test_a_decorated_increment_still_takes_a_key_with_spaces(monkeypatch):
         @wraps(ClusterShell.do_increment)
         def do_increment(self, *words):
             super().do_increment(*words)
+            return True
 
     monkeypatch.setattr("shells.ClusterShell", Mine)
     with shell_on() as (cluster, type_in):
-        type_in("increment my counter")
+        assert type_in("increment my counter") == "the end"
         assert cluster.read("my counter") == "1"
