@@ -54,6 +54,7 @@ def test_a_sound_answer_may_copy_entries(tmp_path, copy):
     ],
     ids=["deletes too much", "deletes too little", "leaves its log unsaved"],
 )
+@pytest.mark.timeout(300)  # it runs the schedules four times
 def test_a_wrong_answer_fails_in_the_same_run_if_it_copies(tmp_path, wrong):
     plain = trouble_with(wrong, "entry", tmp_path)
     assert plain is not None and trouble_with(wrong, "copy.copy(entry)", tmp_path) == plain
