@@ -260,9 +260,10 @@ class Bridge:
 
 
 def _undo_copying(log: Log, request: AppendEntries, before: list[LogEntry]) -> None:
-    """If the first new entry is a copy, put the request's own in its place. `before` followed prev_log_index.
+    """If the first new entry is a copy, put the request's own in its place.
 
-    The emitter looks for that very object to tell where a deletion began.
+    The emitter looks for that very object to tell where a deletion began. `before` has the entries that the log held
+    after prev_log_index when the request arrived.
     """
     now = log.entries_between(request.prev_log_index + 1, log.last_index)
     # The learner may also copy the entries that stay. Those are still saved, unlike deleted ones.
