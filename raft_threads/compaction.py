@@ -22,7 +22,8 @@ from raft_threads.state import IncomingSnapshot, Role, State
 def snapshot_is_due(state: State, threshold: Optional[int]) -> bool:
     """Return whether the log has reached `threshold` bytes, and a snapshot would discard most entries (§7).
 
-    If `threshold` is None, no snapshot is ever due.
+    It would if we have applied more than half of the entries in the log. If `threshold` is None, no snapshot is ever
+    due.
     """
     return (
         threshold is not None
@@ -37,6 +38,8 @@ def has_too_many_entries(state: State, limit: Optional[int], snapshot_bytes: int
     This is not in the paper. Python's garbage collector stops all threads while it examines every entry, and for a
     long log that takes longer than an election timeout. But writing a large state again and again to discard a small
     log would cost more, so the log must also have a quarter of the last snapshot's size (compare Diss. §5.1.2).
+
+    If `limit` is None, the number of entries never makes a snapshot due.
     """
     entries = state.log.last_index - state.log.start.last_included_index
     return limit is not None and entries >= limit and snapshot_is_due(state, snapshot_bytes // 4)
@@ -45,7 +48,7 @@ def has_too_many_entries(state: State, limit: Optional[int], snapshot_bytes: int
 def has_something_to_compact(state: State) -> bool:
     """Return whether we have applied entries since the last snapshot, and know the configuration for a new one.
 
-    At first a new server doesn't, because the entry with the configuration has not reached it yet (§6).
+    At first a new server doesn't, because its configuration as of last_applied is still blank (§6).
     """
     return state.last_applied > state.log.start.last_included_index and bool(
         state.log.configuration_at(state.last_applied).servers
@@ -58,7 +61,10 @@ def snapshot_metadata(state: State) -> SnapshotMetadata:
 
 
 def discard_what_it_replaces(state: State, metadata: SnapshotMetadata) -> None:
-    """Discard the log up to the last included entry: our snapshot is now on disk (§7)."""
+    """Discard the log up to the last included entry: our snapshot is now on disk (§7).
+
+    Do nothing if those entries are gone already: a leader's newer snapshot may have arrived while we wrote ours.
+    """
     if metadata.last_included_index > state.log.start.last_included_index:
         state.log.discard_up_to(metadata)
 
@@ -67,7 +73,7 @@ def discard_what_it_replaces(state: State, metadata: SnapshotMetadata) -> None:
 
 
 def needs_snapshot(state: State, peer: str) -> bool:
-    """Return whether we have discarded the entry that `peer` needs next (§7)."""
+    """Return whether we lead, and have discarded the entry that `peer` needs next (§7)."""
     return state.role is Role.LEADER and state.next_index[peer] < state.log.first_index
 
 
@@ -89,7 +95,11 @@ def install_snapshot_request(
 def handle_install_snapshot_reply(
     state: State, peer: str, request: InstallSnapshot, reply: InstallSnapshotReply
 ) -> None:
-    """Update next_index and match_index for `peer` if it now has the snapshot: the next entry comes after it (§7)."""
+    """Update next_index and match_index for `peer` if it now has the snapshot: the next entry comes after it (§7).
+
+    It has the snapshot if `bytes_stored` is None. As with AppendEntries, use the reply only if it
+    `answers_our_leadership`, decrease no index, and advance commit_index, because `peer` may complete a majority.
+    """
     election.adopt_newer_term(state, reply.term)
     if replication.answers_our_leadership(state, request, reply) and reply.bytes_stored is None:
         replication.record_match(state, peer, request.last_included_index)
@@ -102,8 +112,12 @@ def handle_install_snapshot_reply(
 def handle_install_snapshot(state: State, request: InstallSnapshot) -> InstallSnapshotReply:
     """Answer a leader that sends a snapshot: rule 1, and the offset that we want next (Fig. 13).
 
-    If the request has the chunk that we want, the server stores it (rules 2 to 4). After the last chunk it calls
-    `install_snapshot`.
+    Treat the term and the leader as for an AppendEntries. Reply with None as `bytes_stored` if the snapshot
+    `is_known_already`, but with 0 to a stale term, because None says that we have the snapshot. Otherwise call
+    `begin_receiving` if the request `begins_a_new_snapshot`, and reply with the bytes that we have of it so far.
+
+    Those don't include this chunk: if it is the one that we want, the server stores it afterwards (rules 2 to 4). After
+    the last chunk it calls `install_snapshot`.
     """
     election.adopt_newer_term(state, request.term)
     if election.is_stale(state, request.term):
@@ -176,7 +190,11 @@ def wants_chunk(state: State, request: InstallSnapshot) -> bool:
 
 
 def record_chunk(state: State, request: InstallSnapshot) -> None:
-    """Record that we have stored the chunk. After the last one we install the snapshot (Fig. 13, rule 4)."""
+    """Record that we have stored the chunk. After the last one we install the snapshot (Fig. 13, rule 4).
+
+    For the last chunk, only set `installing`, and leave `bytes_stored` as it is. A leader that asks in the meantime is
+    then told to repeat that chunk, and not to continue past the end of its snapshot.
+    """
     assert state.incoming is not None
     if request.done:
         state.incoming.installing = True
@@ -185,13 +203,19 @@ def record_chunk(state: State, request: InstallSnapshot) -> None:
 
 
 def stop_receiving(state: State, request: InstallSnapshot) -> None:
-    """Forget the incoming snapshot: it is installed, or it is damaged and the leader must send it again."""
+    """Forget the incoming snapshot: it is installed, or it is damaged and the leader must send it again.
+
+    Do so only if `request` belongs to it, because another snapshot may have begun to arrive in the meantime.
+    """
     if belongs_to(state.incoming, request):
         state.incoming = None
 
 
 def was_abandoned(state: State) -> bool:
-    """Return whether a newer term has begun, so that the leader won't send the rest of its snapshot."""
+    """Return whether a newer term has begun, so that the leader won't send the rest of its snapshot.
+
+    Return False if no snapshot is arriving. One that we are installing is not abandoned either, because it is complete.
+    """
     incoming = state.incoming
     return incoming is not None and not incoming.installing and election.is_stale(state, incoming.term)
 
@@ -199,7 +223,8 @@ def was_abandoned(state: State) -> bool:
 def install_snapshot(state: State, metadata: SnapshotMetadata) -> bool:
     """Replace the log with the snapshot, which is now on disk; return whether we retain entries after it.
 
-    These are rules 6 and 7 of Fig. 13. The apply thread does rule 8: see `must_reset_state_machine`.
+    These are rules 6 and 7 of Fig. 13. A snapshot has only committed entries, so raise commit_index to its last one, if
+    it is lower. The apply thread does rule 8: see `must_reset_state_machine`.
     """
     retained = has_its_last_entry(state, metadata)
     if retained:
@@ -230,5 +255,5 @@ def must_reset_state_machine(state: State) -> bool:
 
 
 def record_reset(state: State, metadata: SnapshotMetadata) -> None:
-    """Record that the state machine now has the snapshot's contents."""
+    """Record in last_applied that the state machine now has the snapshot's contents."""
     state.last_applied = metadata.last_included_index

@@ -43,7 +43,7 @@ def record_heartbeat_answer(state: State, peer: str, read_round: int) -> None:
 
 
 def leadership_is_confirmed(state: State, read_round: int) -> bool:
-    """Return whether a majority has answered heartbeats of `read_round` or later (§8).
+    """Return whether we lead, and a majority has answered heartbeats of `read_round` or later (§8).
 
     Then no newer leader was elected before the read arrived. We count ourselves, if we are in the configuration.
     """
