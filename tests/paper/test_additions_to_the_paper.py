@@ -4,15 +4,49 @@ So each test asserts one thing, which `learn/rules/optional_parts.py` puts into 
 """
 
 import pytest
-from drawing import THREE, append_entries, asking, handing_over, leader, log_of, server, store_with
+from drawing import (
+    FIVE,
+    THREE,
+    append_entries,
+    asking,
+    candidate,
+    handing_over,
+    leader,
+    log_of,
+    request_vote,
+    server,
+    store_with,
+)
 
 from raft_threads import compaction, election, membership, replication
 from raft_threads.log import NO_OP
-from raft_threads.messages import AppendEntriesReply, PreVoteReply
+from raft_threads.messages import AppendEntriesReply, PreVoteReply, RequestVoteReply
 from raft_threads.state import State
 from raft_threads.state_machine import LazyRecords
 
 pytestmark = pytest.mark.beyond_the_paper
+
+# Counting votes
+
+
+def test_the_first_answer_of_a_voter_counts():
+    """§5.2: A voter never takes its vote back within a term, so the candidate keeps it, whatever follows."""
+    n1, request = candidate(1, servers=FIVE, current_term=2), request_vote("n1", term=2)
+
+    election.handle_request_vote_reply(n1, "n2", request, RequestVoteReply(term=2, vote_granted=True))
+    election.handle_request_vote_reply(n1, "n2", request, RequestVoteReply(term=2, vote_granted=False))
+
+    assert n1.votes == {"n1": True, "n2": True}
+
+
+def test_a_voter_that_denies_an_earlier_request_is_asked_again():
+    """§5.2: n2 is in term 3, so it denies the late request of term 2. It may still vote for n1 in term 3."""
+    n1, late = candidate(1, current_term=3), request_vote("n1", term=2)
+
+    election.handle_request_vote_reply(n1, "n2", late, RequestVoteReply(term=3, vote_granted=False))
+
+    assert election.awaits_vote_of(n1, "n2")
+
 
 # Backing up
 

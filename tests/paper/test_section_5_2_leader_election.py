@@ -135,31 +135,38 @@ def test_the_vote_that_completes_a_majority_makes_the_candidate_leader():
 
 @pytest.mark.rule("F2.Candidates.2")
 def test_a_vote_counts_once_however_often_its_reply_arrives():
-    """F2.Candidates.2: A majority of servers must vote, not a majority of messages. The first answer counts."""
+    """F2.Candidates.2: A majority of servers must vote, not a majority of messages."""
     n1, request = candidate(1, servers=FIVE, current_term=2), request_vote("n1", term=2)
-    granted, denied = RequestVoteReply(term=2, vote_granted=True), RequestVoteReply(term=2, vote_granted=False)
+    granted = RequestVoteReply(term=2, vote_granted=True)
 
     election.handle_request_vote_reply(n1, "n2", request, granted)
     election.handle_request_vote_reply(n1, "n2", request, granted)
-    election.handle_request_vote_reply(n1, "n2", request, denied)
 
     assert n1.role is Role.CANDIDATE
     assert n1.votes == {"n1": True, "n2": True}
 
 
 @pytest.mark.rule("F2.Candidates.2")
-@pytest.mark.parametrize(
-    "request_term, reply_term", [(2, 2), (2, 3), (3, 2)], ids=["both old", "request old", "reply old"]
-)
-def test_a_vote_of_an_earlier_election_does_not_count(request_term, reply_term):
+def test_a_vote_of_an_earlier_election_does_not_count():
     """F2.Candidates.2: The votes of a majority must be for the same term."""
     n1 = candidate(1, current_term=3)
-    request, reply = request_vote("n1", term=request_term), RequestVoteReply(reply_term, vote_granted=True)
+    request, reply = request_vote("n1", term=2), RequestVoteReply(term=2, vote_granted=True)
 
     election.handle_request_vote_reply(n1, "n2", request, reply)
 
     assert n1.role is Role.CANDIDATE
     assert n1.votes == {"n1": True}
+
+
+@pytest.mark.parametrize("request_term", [2, 3], ids=["of an earlier request", "of this request"])
+def test_a_denial_is_not_a_vote(request_term):
+    """F2.Candidates.2: The reply carries the candidate's term, but only a granted vote counts for the majority."""
+    n1 = candidate(1, current_term=3)
+    request, reply = request_vote("n1", term=request_term), RequestVoteReply(term=3, vote_granted=False)
+
+    election.handle_request_vote_reply(n1, "n2", request, reply)
+
+    assert n1.role is Role.CANDIDATE
 
 
 @pytest.mark.parametrize("first, second", [("n2", "n3"), ("n3", "n2")])

@@ -8,6 +8,7 @@ import pytest
 from drawing import (
     JOINT_CONFIGURATIONS,
     are_most_of_each,
+    candidate,
     catching_up,
     configured,
     count_in,
@@ -15,6 +16,7 @@ from drawing import (
     leader,
     log_of,
     receiving,
+    request_vote,
     server,
     snapshot_up_to,
     subsets_of,
@@ -23,7 +25,7 @@ from drawing import (
 
 from raft_threads import election, replication
 from raft_threads.log import SESSION_COMMAND
-from raft_threads.messages import InstallSnapshotReply
+from raft_threads.messages import InstallSnapshotReply, RequestVoteReply
 from raft_threads.state import Role
 
 # §6
@@ -62,6 +64,15 @@ def test_a_commit_needs_both_majorities():
 
             why = f"{storing} store entry 1: {count_in(storing, configuration)}"
             assert n1.commit_index == (1 if are_most_of_each(storing, configuration) else 0), why
+
+
+def test_a_voter_that_disregards_the_request_is_asked_again():
+    """§6: n2 still hears from the leader of term 2, and stays in that term. It may vote for n1 a little later."""
+    n1, request = candidate(1, current_term=3), request_vote("n1", term=3)
+
+    election.handle_request_vote_reply(n1, "n2", request, RequestVoteReply(term=2, vote_granted=False))
+
+    assert election.awaits_vote_of(n1, "n2")
 
 
 # §7
@@ -131,3 +142,13 @@ def test_an_entry_has_the_kind_of_its_command():
     entry = replication.append_command(leader(1), b"7 1 1 x", SESSION_COMMAND)
 
     assert entry.kind == SESSION_COMMAND
+
+
+def test_a_deposed_leader_forgets_who_has_answered_it():
+    """§8: Those answers confirmed a leadership that has ended."""
+    n1 = leader(1, current_term=1)
+    n1.reads.newest, n1.reads.answered = 1, {"n2": 1}
+
+    election.adopt_newer_term(n1, 2)
+
+    assert n1.reads.answered == {}

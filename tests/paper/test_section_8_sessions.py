@@ -99,7 +99,7 @@ def test_a_late_command_brings_no_forgotten_answers_back():
 
     kept = rules.forget_answered(session, first_unanswered=1)
 
-    assert kept is session
+    assert kept == Session(2, {2: b"bb"})
 
 
 def test_a_command_whose_answer_was_forgotten_is_not_executed_again():

@@ -75,7 +75,7 @@ def _wrong_on_disk(state: State) -> str:
 
 
 def _wrong_for_role(state: State) -> str:
-    """Return what a server has that only other roles have (Fig. 2; §6 to §8; Diss. §3.10); nothing if all is right."""
+    """Return what a server has that only other roles have (Fig. 2; §6, §7; Diss. §3.10); nothing if all is right."""
     if state.role is Role.LEADER:
         others_only = {"incoming": state.incoming is not None, "pre_votes": state.extensions.pre_votes is not None}
     else:
@@ -83,7 +83,6 @@ def _wrong_for_role(state: State) -> str:
             "next_index": bool(state.next_index),
             "match_index": bool(state.match_index),
             "catch_up": state.catch_up is not None,
-            "read rounds": bool(state.reads.answered),
             "transfer_target": state.extensions.transfer_target is not None,
         }
     for name, is_there in others_only.items():

@@ -23,6 +23,21 @@ class OptionalPart(NamedTuple):
 
 OPTIONAL_PARTS = [
     OptionalPart(
+        ("handle_request_vote_reply",),
+        "keeping a voter's first answer if a different one follows",
+        f"{_OURS}the_first_answer_of_a_voter_counts",
+    ),
+    OptionalPart(
+        ("answers_our_candidacy",),
+        "ignoring a denial in our term if its request is from an earlier one",
+        f"{_OURS}a_voter_that_denies_an_earlier_request_is_asked_again",
+    ),
+    OptionalPart(
+        ("answers_our_candidacy",),
+        "ignoring a denial from a voter that has not adopted our term (§6)",
+        f"{_LATER}a_voter_that_disregards_the_request_is_asked_again",
+    ),
+    OptionalPart(
         ("back_up_next_index",),
         "ignoring the answer to an earlier request",
         f"{_OURS}a_rejection_of_an_earlier_request_changes_nothing",
@@ -127,6 +142,9 @@ OPTIONAL_PARTS = [
     ),
     OptionalPart(
         ("append_command",), "giving the entry its `kind` (§8)", f"{_LATER}an_entry_has_the_kind_of_its_command"
+    ),
+    OptionalPart(
+        _STEPPING_DOWN, "emptying state.reads.answered (§8)", f"{_LATER}a_deposed_leader_forgets_who_has_answered_it"
     ),
 ]
 

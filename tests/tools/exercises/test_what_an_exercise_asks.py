@@ -85,7 +85,6 @@ PLAIN_ANSWERS = {
         if term > state.current_term:
             state.current_term, state.voted_for, state.leader_id = term, None, None
             state.role, state.votes, state.next_index, state.match_index = Role.FOLLOWER, {}, {}, {}
-            state.reads.answered = {}
     """,
     "F2.Leaders.2": "return state.log.append_new(state.current_term, COMMAND, command)",
     "S7.7": "return iter([store_format.format_record(item) for item in self.items.items()])",
