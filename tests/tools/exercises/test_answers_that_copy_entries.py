@@ -7,9 +7,6 @@ from raft_threads.learn.exercises.section_5.bridge import Bridge
 from raft_threads.learn.exercises.section_5.checked_calls import Functions
 from raft_threads.learn.exercises.section_5.raft_file import SOLUTION, RaftFile
 from raft_threads.learn.exercises.section_5.search import first_trouble
-from raft_threads.log import Log, LogEntry
-from raft_threads.messages import AppendEntries
-from raft_threads.state import State
 
 SOLVED = SOLUTION.read_text(encoding="utf-8")
 APPEND = "            me.log.append(entry)"
@@ -62,11 +59,3 @@ def test_a_wrong_answer_fails_in_the_same_run_if_it_copies(tmp_path, wrong):
 
 def test_a_copy_that_differs_is_not_mended(tmp_path):
     assert trouble_with(SOLVED, "LogEntry(entry.index, request.term, entry.kind, entry.command)", tmp_path) is not None
-
-
-def test_copies_of_the_entries_that_stay_do_not_count_as_new(tmp_path):
-    text = SOLVED.replace("del me.log[entry.index :]", "me.log = copy.deepcopy(me.log[: entry.index])")
-    state = State("n1", ("n1", "n2", "n3"), 2, None, Log([LogEntry(1, 1), LogEntry(2, 1)]))
-    request = AppendEntries(2, "n2", 0, 0, (LogEntry(1, 1), LogEntry(2, 2)), 0)
-    bridge_to(text, "copy.copy(entry)", tmp_path).handle_append_entries(state, request)
-    assert [sent.index for sent in request.entries if state.log.entry_at(sent.index) is sent] == [2]

@@ -200,7 +200,7 @@ def test_break_shows_the_decisive_part_of_a_run_unless_asked_for_all_of_it(say: 
     [
         ("F2.Leaders.4", "n1 commits 1"),
         ("F2.RequestVote.2.1", "n2 votes for n3"),
-        ("F2.AppendEntries.4", "n2 deletes 1–2"),
+        ("F2.AppendEntries.4", "n2 deletes 2"),
         ("F2.Candidates.1.2", "n1 votes for n2"),
         ("F13.8", "n3 reads at 3"),
     ],

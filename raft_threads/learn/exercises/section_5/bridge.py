@@ -157,9 +157,7 @@ class Bridge:
             self.call("hear_leader", state)
             if state.role is not Role.LEADER:
                 state.leader_id = request.leader_id
-        before = state.log.entries_between(request.prev_log_index + 1, state.log.last_index)
         success = self.decide("append_entries", state, request)
-        _undo_copying(state.log, request, before)
         if success and request.term < state.current_term:
             wrong = f"accepts a request of term {request.term}, but {state.id} is in term {state.current_term}"
             self.functions.refuse("append_entries", wrong)
@@ -257,24 +255,6 @@ class Bridge:
         saved = self.functions.run("to_save", Server(State(**fields)))
         self.functions.must_return(dict, "to_save", saved)
         return saved
-
-
-def _undo_copying(log: Log, request: AppendEntries, before: list[LogEntry]) -> None:
-    """If the first new entry is a copy, put the request's own in its place.
-
-    The emitter looks for that very object to tell where a deletion began. `before` has the entries that the log held
-    after prev_log_index when the request arrived.
-    """
-    now = log.entries_between(request.prev_log_index + 1, log.last_index)
-    # The learner may also copy the entries that stay. Those are still saved, unlike deleted ones.
-    kept = sum(entry is old or (entry == old and entry.index <= log.saved_index) for entry, old in zip(now, before))
-    new, sent = now[kept:], request.entries[kept:]
-    if new and sent and new[0] is not sent[0] and new[0] == sent[0]:
-        saved_index = log.saved_index
-        log.delete_from(sent[0].index)
-        for entry in (sent[0], *new[1:]):
-            log.append(entry)
-        log.saved_index = saved_index  # or the swap would save entries that the learner's code leaves unsaved
 
 
 def with_another_entry(log: Log, index: int) -> Log:
