@@ -47,9 +47,8 @@ def test_a_sound_answer_may_copy_entries(tmp_path, copy):
     [
         file_with("truncates always"),
         file_with("only an older entry conflicts"),
-        SOLVED.replace(APPEND, f"{APPEND}; me.log = list(me.log)"),
     ],
-    ids=["deletes too much", "deletes too little", "leaves its log unsaved"],
+    ids=["deletes too much", "deletes too little"],
 )
 @pytest.mark.timeout(300)  # it runs the schedules four times
 def test_a_wrong_answer_fails_in_the_same_run_if_it_copies(tmp_path, wrong):

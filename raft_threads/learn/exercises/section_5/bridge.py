@@ -234,6 +234,7 @@ class Bridge:
         if "restart" in self.functions.in_use:
             state = State(**{**fields, **empty})
             self.functions.run("restart", me_of(state), saved)
+            state.log.saved_index = state.log.last_index  # these entries came from the disk
             return state
         return State(**{**fields, **{name: empty[name] for name in self._not_saved(fields)}})
 

@@ -84,6 +84,10 @@ class Log:
             raise IndexError(f"there is no log[{index}]: this log {ending}")
         return self.real.entry_at(index)
 
+    def __setitem__(self, index: Union[int, slice], value: object) -> None:
+        append = "me.log.extend(entries)" if isinstance(index, slice) else "me.log.append(entry)"
+        raise TypeError(f"to replace an entry, delete it with all that follow it: del me.log[index:], then {append}")
+
     def __delitem__(self, index: slice) -> None:
         if not isinstance(index, slice) or index.stop is not None:
             raise TypeError("delete an entry together with all that follow it: del me.log[index:]")
@@ -128,6 +132,14 @@ def _checked(entry: LogEntry, advice: str = "") -> LogEntry:
     return entry
 
 
+def _last_common_index(old: real_log.Log, new: real_log.Log) -> int:
+    """Return up to which index two logs have the same lines, which are what a disk stores."""
+    for old_entry, new_entry in zip(old.all_entries(), new.all_entries()):
+        if old_entry.line != new_entry.line:
+            return old_entry.index - 1
+    return min(old.last_index, new.last_index)
+
+
 class Server:
     """One server: the State box of Fig. 2, its id and role, the other servers, and a candidate's votes."""
 
@@ -170,8 +182,11 @@ class Server:
 
     @log.setter
     def log(self, entries: Iterable[LogEntry]) -> None:
-        start = self._state.log.start
-        self._state.log = entries.real if isinstance(entries, Log) else real_log.Log(map(_checked, entries), start)
+        old = self._state.log
+        new = entries.real if isinstance(entries, Log) else real_log.Log(map(_checked, entries), old.start)
+        # The disk has the old log, so the server must still write whatever differs from that.
+        new.saved_index = min(old.saved_index, _last_common_index(old, new))
+        self._state.log = new
 
     @property
     def id(self) -> str:

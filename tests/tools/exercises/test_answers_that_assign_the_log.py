@@ -1,0 +1,98 @@
+"""In `exercise raft`, an answer may assign a whole new log. What is new in it reaches the disk."""
+
+import copy
+import re
+
+import pytest
+from drawing import THREE, entries_of, log_of, server
+
+from raft_threads.learn.exercises.section_5.bridge import Bridge
+from raft_threads.learn.exercises.section_5.checked_calls import Functions
+from raft_threads.learn.exercises.section_5.learner_api import Server
+from raft_threads.learn.exercises.section_5.raft_file import SOLUTION, RaftFile
+from raft_threads.learn.exercises.section_5.search import first_trouble
+from raft_threads.learn.simulation.cluster import SimulatedCluster
+from raft_threads.state_machine import put_command
+
+SOLVED = SOLUTION.read_text(encoding="utf-8")
+APPEND = "            me.log.append(entry)"
+ASSIGN_THE_REST = "me.log = me.log[: entry.index] + request.entries[entry.index - request.prev_log_index - 1 :]"
+EDITS = {
+    "all new entries": (APPEND, f"            {ASSIGN_THE_REST}"),
+    "only after a conflict": ("del me.log[entry.index :]", ASSIGN_THE_REST),
+    "one entry at a time": (APPEND, "            me.log = [*me.log, entry]"),
+    "the same entries again": (APPEND, f"{APPEND}; me.log = list(me.log)"),
+}
+
+
+def bridge_to(directory, ours, theirs):
+    assert SOLVED.count(ours) == 1
+    (directory / "raft.py").write_text(SOLVED.replace(ours, theirs), encoding="utf-8")
+    functions = Functions(RaftFile(directory))
+    functions.use(functions.file.written)
+    return Bridge(functions, repeats=True)
+
+
+@pytest.mark.parametrize("assigns", EDITS)
+def test_no_schedule_goes_wrong(tmp_path, assigns):
+    with bridge_to(tmp_path, *EDITS[assigns]).in_place():
+        assert first_trouble(at_random=False) is None
+
+
+@pytest.mark.parametrize("assigns", EDITS)
+def test_an_acknowledged_write_that_replaced_a_conflict_survives_a_restart(tmp_path, assigns):
+    with bridge_to(tmp_path, *EDITS[assigns]).in_place(), SimulatedCluster() as cluster:
+        cluster.elect("n1")
+        cluster.wait_until_applied_everywhere()
+        cluster.isolate("n1")
+        cluster.propose(put_command("x", "lost"), "n1")
+        cluster.elect("n2")
+        cluster.put("x", "kept", "n2")
+        cluster.heal()
+        cluster.wait_until_applied_everywhere()
+
+        cluster.crash("n1")
+        cluster.restart("n1")
+
+        assert cluster.log_of("n1") == cluster.log_of("n2")
+
+
+@pytest.mark.parametrize("terms, unsaved", [((1, 1, 1, 1), [3, 4]), ((1, 2, 2), [2, 3]), ((2,), [1]), ((1,), [])])
+def test_only_the_entries_that_the_disk_lacks_are_written(terms, unsaved):
+    n1 = server(1, 1, 1)
+    n1.log.saved_index = 2
+
+    Server(n1).log = entries_of(*terms)
+
+    assert [entry.index for entry in n1.unsaved().entries] == unsaved
+    assert n1.log.is_saved() == (not unsaved)
+
+
+def test_an_earlier_copy_of_the_log_is_not_taken_for_what_the_disk_has_now():
+    n1 = server(1, 1)
+    me = Server(n1)
+    earlier = copy.deepcopy(me.log)
+    del me.log[2:]
+
+    me.log = earlier
+
+    assert n1.log.saved_index == 1
+
+
+@pytest.mark.parametrize(
+    "line", ['me.log = saved["log"]', 'me.log = list(saved["log"])', 'me.log.extend(saved["log"])']
+)
+def test_a_restarted_server_does_not_write_its_log_again(tmp_path, line):
+    """To do so, it would first truncate the file, and a crash at that moment would lose acknowledged entries."""
+    bridge = bridge_to(tmp_path, 'me.log = saved["log"]', line)
+
+    n1 = bridge.State(id="n1", servers=THREE, current_term=2, voted_for=None, log=log_of(1, 2))
+
+    assert n1.log.saved_index == 2
+
+
+@pytest.mark.parametrize("index, advice", [(1, "me.log.append(entry)"), (slice(1, None), "me.log.extend(entries)")])
+def test_an_assignment_into_the_log_says_what_to_write_instead(index, advice):
+    me = Server(server(1))
+    with pytest.raises(TypeError, match=re.escape(f"del me.log[index:], then {advice}")):
+        me.log[index] = me.log[index]
