@@ -87,7 +87,8 @@ def run_with_client(run: Run, arguments: argparse.Namespace) -> int:
 
 def complain(arguments: argparse.Namespace, text: str, exit_code: int) -> int:
     """Write one line to standard error, and return the exit code."""
-    print(f"raft-threads {arguments.command}: {printable(text)}", file=sys.stderr)
+    line = f"raft-threads {arguments.command}: {printable(text)}"
+    print(f"{line}\n", end="", file=sys.stderr)  # in one write, because `snapshot` calls this in several threads
     return exit_code
 
 

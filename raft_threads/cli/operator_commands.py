@@ -135,5 +135,6 @@ def run_snapshot(arguments: argparse.Namespace) -> int:
 
 def snapshot(client: Client, arguments: argparse.Namespace, server: str = "") -> int:
     """Make `server` compact its log, and print its answer."""
-    print(printable(f"{server}: {client.take_snapshot(server)}"))
+    line = printable(f"{server}: {client.take_snapshot(server)}")
+    print(f"{line}\n", end="")  # in one write, or another server's thread could print before the newline
     return DONE
