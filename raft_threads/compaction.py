@@ -39,7 +39,8 @@ def has_too_many_entries(state: State, limit: Optional[int], snapshot_bytes: int
     long log that takes longer than an election timeout. But writing a large state again and again to discard a small
     log would cost more, so the log must also have a quarter of the last snapshot's size (compare Diss. §5.1.2).
 
-    If `limit` is None, the number of entries never makes a snapshot due.
+    As in `snapshot_is_due`, the snapshot must discard most entries. If `limit` is None, the number of entries never
+    makes a snapshot due.
     """
     entries = state.log.last_index - state.log.start.last_included_index
     return limit is not None and entries >= limit and snapshot_is_due(state, snapshot_bytes // 4)
