@@ -1,5 +1,6 @@
 """An exercise tells what it needs, runs the tests of other rules too, and accepts what the paper says."""
 
+import ast
 import io
 import textwrap
 
@@ -147,6 +148,25 @@ def test_a_stub_tells_what_our_function_sets_and_calls(tmp_path):
 )
 def test_the_comment_is_derived_from_our_code(name, line):
     assert line in stubs_of(name).splitlines()
+
+
+@pytest.mark.parametrize(
+    ("name", "function", "demand"),
+    [
+        ("F2.AllServers.2", "adopt_newer_term", "`become_follower`"),
+        ("election", "become_follower", "`votes`, next_index and match_index"),
+        ("F2.State.6", "become_leader", "`votes`"),
+        ("F2.Leaders.3", "append_entries_request", "`entry.line`"),
+        ("replication", "entries_to_send", "`entry.line`"),
+        ("F13.4", "record_chunk", "leave `bytes_stored`"),
+        ("compaction", "was_abandoned", "installing"),
+        ("sessions", "Sessions.apply", "id is the index"),
+        ("membership", "waits_to_be_added", "configuration is blank"),
+    ],
+)
+def test_a_docstring_states_what_the_tests_demand_and_the_paper_does_not(name, function, demand):
+    docstring = ast.get_docstring(functions_in(stubs_of(name))[function])
+    assert demand in " ".join(docstring.split())
 
 
 @pytest.mark.parametrize("name", EXERCISES)
