@@ -3,7 +3,7 @@
 import pytest
 from drawing import append_entries, candidate, leader, request_vote, server
 
-from raft_threads import election, replication
+from raft_threads import election, reads, replication
 from raft_threads.messages import AppendEntriesReply, RequestVote, RequestVoteReply
 from raft_threads.state import Role
 
@@ -133,6 +133,20 @@ def test_stepping_down_within_a_term_keeps_the_vote_and_forgets_the_followers(dr
     assert n1.votes == {}
     assert n1.next_index == {}
     assert n1.match_index == {}
+
+
+def test_a_leader_that_is_elected_again_does_not_rely_on_answers_from_its_earlier_term():
+    """§5.1, §8: A server that steps down may keep those answers, as long as the numbers of its read rounds go on."""
+    n1 = leader(1, current_term=1)
+    n1.reads.newest, n1.reads.answered = 5, {"n2": 5, "n3": 5}
+
+    election.adopt_newer_term(n1, 2)
+    election.begin_election(n1)
+    election.become_leader(n1)
+    read_round = reads.begin_read(n1)
+
+    why = "no server has answered n1 in this term, so the read may be stale; don't reset state.reads.newest"
+    assert not reads.leadership_is_confirmed(n1, read_round), why
 
 
 # If a server receives a request with a stale term number, it rejects the request

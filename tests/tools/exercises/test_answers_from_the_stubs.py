@@ -68,3 +68,9 @@ def test_a_candidate_that_compares_neither_term_with_its_own_is_red(compares, mo
     run_only_stage(1, monkeypatch)
     passed, said = checked_with("election", BOTH_TERMS, compares)
     assert not passed and "test_a_vote_of_an_earlier_election_does_not_count" in said, said
+
+
+def test_a_follower_that_keeps_old_answers_but_numbers_its_read_rounds_anew_is_red(monkeypatch):
+    run_only_stage(2, monkeypatch)
+    passed, said = checked_with("election", "state.reads.answered = {}", "state.reads.newest = 0")
+    assert not passed and "the read may be stale" in " ".join(said.split()), said
