@@ -426,9 +426,9 @@ def test_each_command_on_the_page_does_what_it_is_there_for(
     """They run in their order. Other tests try `check`, so it is not run again here."""
     monkeypatch.setattr(command, "check", lambda *_: True)
     commands = re.findall(r"^python3 (run_demo\.py .*)$", PAGE, re.MULTILINE)
-    assert [each.split()[2] for each in commands] == ["--list", RULE, "check", "threads", "check"]
+    assert [each.split()[2] for each in commands] == ["--list", RULE, "check", "election", "check", "threads", "check"]
     done = [say(*(word.replace("/tmp", str(tmp_path)) for word in each.split())) for each in commands]
-    assert [each.code for each in done] == [0, 0, 0, 0, 1]  # the threads are not written yet
+    assert [each.code for each in done] == [0, 0, 0, 0, 0, 0, 1]  # the threads are not written yet
     theirs = quoted(ROOT / "raft_threads" / "election.py")
     mine = quoted(tmp_path / "up-to-date" / "raft_threads" / "election.py")
     assert f"{DIFF} {mine} {theirs}" in done[2].out
