@@ -49,7 +49,8 @@ def has_too_many_entries(state: State, limit: Optional[int], snapshot_bytes: int
 def has_something_to_compact(state: State) -> bool:
     """Return whether we have applied entries since the last snapshot, and know the configuration for a new one.
 
-    At first a new server doesn't, because its configuration as of last_applied is still blank (§6).
+    At first a new server doesn't, because the entry with the configuration has not reached it yet (§6). Until it has
+    applied that entry, its configuration as of last_applied is blank.
     """
     return state.last_applied > state.log.start.last_included_index and bool(
         state.log.configuration_at(state.last_applied).servers
