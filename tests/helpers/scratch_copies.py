@@ -8,7 +8,7 @@ from unittest import mock
 
 import pytest
 
-from raft_threads.learn.exercises.exercise import all_exercises
+from raft_threads.learn.exercises.exercise import PROJECT, all_exercises, read_source
 from raft_threads.learn.exercises.rule_or_module import run_tests, scratch_copy
 from raft_threads.learn.exercises.rule_or_module.run_tests import check, stages_of
 from raft_threads.learn.exercises.rule_or_module.scratch_copy import make_scratch
@@ -47,3 +47,11 @@ def checked(name: str) -> tuple[bool, str]:
     """Check the scratch copy; return whether all is green, and what is said."""
     out = io.StringIO()
     return check(EXERCISES[name], Path("copy").absolute(), out), out.getvalue()
+
+
+def checked_with(name: str, ours: str, theirs: str) -> tuple[bool, str]:
+    """Check our own answer, with the text `theirs` in place of `ours`."""
+    source = read_source(PROJECT / EXERCISES[name].path)
+    assert source.count(ours) == 1
+    copy_for(name).write_text(source.replace(ours, theirs), encoding="utf-8")
+    return checked(name)

@@ -7,9 +7,9 @@ If a new test makes one of them red, that test probably demands something that n
 from pathlib import Path
 
 import pytest
-from scratch_copies import EXERCISES, WHOLE_CHECK, checked, copy_for, run_only_stage
+from scratch_copies import WHOLE_CHECK, checked, checked_with, copy_for, run_only_stage
 
-from raft_threads.learn.exercises.exercise import MODULES, PROJECT, read_source
+from raft_threads.learn.exercises.exercise import MODULES
 
 pytestmark = [WHOLE_CHECK, pytest.mark.usefixtures("say")]
 
@@ -37,13 +37,6 @@ SOUND_EDITS = {
     "new entries in a rule": ("F2.AppendEntries.4", NEW_ENTRY, ""),
     "new entries in a module": ("replication", NEW_ENTRY, ""),
 }
-
-
-def checked_with(name, ours, theirs):
-    source = read_source(PROJECT / EXERCISES[name].path)
-    assert source.count(ours) == 1
-    copy_for(name).write_text(source.replace(ours, theirs), encoding="utf-8")
-    return checked(name)
 
 
 @pytest.mark.soak

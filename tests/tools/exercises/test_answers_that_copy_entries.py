@@ -56,5 +56,5 @@ def test_a_wrong_answer_fails_in_the_same_run_if_it_copies(tmp_path, wrong):
     assert plain is not None and trouble_with(wrong, "copy.copy(entry)", tmp_path) == plain
 
 
-def test_a_copy_that_differs_is_not_mended(tmp_path):
+def test_a_copy_that_differs_makes_a_run_go_wrong(tmp_path):
     assert trouble_with(SOLVED, "LogEntry(entry.index, request.term, entry.kind, entry.command)", tmp_path) is not None

@@ -7,10 +7,10 @@ import sys
 from pathlib import Path
 
 import pytest
-from scratch_copies import EMPTY, EXERCISES, RIGHT, RULE, WHOLE_CHECK, checked, copy_for, run_only_stage
+from scratch_copies import EMPTY, EXERCISES, RIGHT, RULE, WHOLE_CHECK, checked, checked_with, copy_for, run_only_stage
 from terminals import Terminal
 
-from raft_threads.learn.exercises.exercise import PROJECT, read_source
+from raft_threads.learn.exercises.exercise import read_source
 from raft_threads.learn.exercises.rule_or_module import run_tests
 from raft_threads.learn.exercises.rule_or_module.scratch_copy import make_scratch
 
@@ -89,10 +89,7 @@ def test_a_follower_may_delete_a_conflict_while_it_rejects(name: str, conflicts:
         if {conflicts}:
             state.log.delete_from(min(request.prev_log_index, state.log.last_index))
         return reply"""
-    source = read_source(PROJECT / EXERCISES[name].path)
-    assert ours in source
-    copy_for(name).write_text(source.replace(ours, theirs), encoding="utf-8")
-    passed, said = checked(name)
+    passed, said = checked_with(name, ours, theirs)
     assert passed, said
 
 
@@ -101,10 +98,7 @@ def test_a_follower_may_delete_a_conflict_while_it_rejects(name: str, conflicts:
 @pytest.mark.usefixtures("say")
 def test_a_candidate_may_look_for_exactly_the_deciding_vote() -> None:
     ours, theirs = "state.configuration.is_majority(voters)", "len(voters) == len(state.configuration.servers) // 2 + 1"
-    source = read_source(PROJECT / EXERCISES["election"].path)
-    assert ours in source
-    copy_for("election").write_text(source.replace(ours, theirs), encoding="utf-8")
-    passed, said = checked("election")
+    passed, said = checked_with("election", ours, theirs)
     assert passed, said
 
 
