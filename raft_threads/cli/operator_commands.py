@@ -23,7 +23,7 @@ from raft_threads.server.system.streams import printable
 SHORT, LONG = 5.0, 60.0
 CHANGES = (
     ("add", "ID=HOST:PORT", "add servers that were started with --join"),
-    ("remove", "ID", "remove servers, even if they are down; a majority of the others must be running"),
+    ("remove", "ID", "remove servers, even if they are down; majorities of the old and new members must be running"),
     ("set", "ID=HOST:PORT", "replace the cluster's servers with these"),
 )
 

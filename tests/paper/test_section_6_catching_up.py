@@ -228,7 +228,7 @@ def test_a_new_server_remembers_the_first_leader_that_it_hears_from():
 
 
 def test_a_new_server_that_knows_the_term_already_still_notes_its_first_leader():
-    """Ours, not the paper's: the leader's term decides whether it is deposed, and not the term of any entry."""
+    """Ours, not the paper's: the request's term decides whether it is stale, and not the term of any entry."""
     n4, first = server(id="n4", servers=(), current_term=3), AppendEntries(3, "n2", 8, 2, (), leader_commit=7)
 
     membership.note_first_leader(n4, first)
@@ -236,7 +236,7 @@ def test_a_new_server_that_knows_the_term_already_still_notes_its_first_leader()
     assert n4.joined_at == (3, 7)
 
 
-def test_a_new_server_does_not_count_a_deposed_leader_as_the_first():
+def test_a_new_server_does_not_count_a_leader_with_a_stale_term_as_the_first():
     """Ours, not the paper's: the message's term is older than the server's."""
     n4, late = server(id="n4", servers=(), current_term=5), AppendEntries(3, "n2", 8, 2, (), leader_commit=7)
 
@@ -246,7 +246,7 @@ def test_a_new_server_does_not_count_a_deposed_leader_as_the_first():
 
 
 @pytest.mark.parametrize("last_term, last_index, lacks", [(2, 9, True), (3, 6, True), (3, 7, False), (4, 1, False)])
-def test_a_new_server_votes_only_for_logs_that_have_what_was_committed_when_it_joined(last_term, last_index, lacks):
+def test_a_new_server_votes_only_for_logs_that_reach_its_first_leaders_commit_index(last_term, last_index, lacks):
     """Ours, not the paper's: the server has forgotten what it acknowledged with its old disk."""
     n4, request = server(id="n4", servers=()), RequestVote(9, "n2", last_index, last_term)
     n4.joined_at = (3, 7)
@@ -256,7 +256,7 @@ def test_a_new_server_votes_only_for_logs_that_have_what_was_committed_when_it_j
     assert disregards == lacks
 
 
-def test_a_new_server_starts_no_election_until_it_has_what_was_committed_when_it_joined():
+def test_a_new_server_starts_no_election_until_its_log_reaches_its_first_leaders_commit_index():
     """Ours, not the paper's: n1 was the only server once, and its log ends at that time."""
     n1 = server(servers=())
     n1.joined_at = (2, 2)

@@ -287,7 +287,7 @@ def test_a_client_that_outlives_a_wiped_cluster_says_to_make_a_new_client(tmp_pa
             for address in cluster.values():
                 with pytest.raises(CannotConnect, match="make a new client") as raised:
                     client._one_cluster.connect(address, PATIENCE)
-                assert "stop" not in str(raised.value)
+                assert "only if all servers were wiped, and otherwise replace" in str(raised.value)
             with pytest.raises(NotExecuted, match="make a new client"):
                 client.execute(b"count")
 
@@ -318,7 +318,7 @@ def test_a_server_whose_log_was_replaced_by_a_copy_stops_and_acknowledges_nothin
         if not is_idle:
             with pytest.raises(OutcomeUnknown):
                 server.node.propose(b"count", PATIENCE)
-        assert "replaced by a copy" in str(failure_of(server.node))
+        assert "replaced by a copy; replace the server" in str(failure_of(server.node))
 
 
 def test_a_file_that_is_missing_for_a_moment_does_not_stop_the_server(tmp_path, monkeypatch):

@@ -169,20 +169,20 @@ def write_much(cluster: Cluster) -> None:
 
 
 def lose_the_disk(show: Show, cluster: Cluster, server: str) -> None:
-    """Remove a server that loses its disk, and add it as a new one: it has forgotten its votes."""
+    """Replace a server that loses its disk by one with a new id (Diss. §3.8)."""
+    new = f"n{len(cluster.servers) + 1}"
     show.stage.scene(
-        f"{server} is removed, loses its disk, and is added as a new server",
+        f"{server} loses its disk, and is replaced by {new}",
         "§6, §7",
-        f"Without its disk, {server} no longer knows its votes and its log, which others rely on. So it must not "
-        "simply return as a member. As a new server it gets the leader's snapshot first, and cannot vote until it has "
-        "caught up.",
+        f"Without its disk, {server} no longer knows its votes and its log, which others rely on. So it is removed. "
+        f"Its replacement needs a new id, because a server that missed the removal would still count on {server}. "
+        f"{new} gets the leader's snapshot before it becomes a member.",
     )
-    cluster.remove(server)
     cluster.crash(server)
-    cluster.wipe(server)
+    cluster.remove(server)
     cluster.take_snapshot(cluster.wait_for_leader())
-    cluster.restart(server)
-    receive_snapshot(show, cluster, server, lambda: cluster.add(server))
+    cluster.join(new)
+    receive_snapshot(show, cluster, new, lambda: cluster.add(new))
 
 
 def receive_snapshot(show: Show, cluster: Cluster, server: str, begin: Callable[[], object]) -> None:

@@ -98,7 +98,7 @@ SCENARIOS = {
         "§7, Fig. 12 and 13; raft_threads/compaction.py.",
         about="A client writes enough for the servers to replace the start of their logs with snapshots. A follower "
         "that was down needs entries that the leader has discarded, so the leader sends it the snapshot, in "
-        "chunks. Then that follower loses its disk, and rejoins as a new server.",
+        "chunks. Then that follower loses its disk, and a server with a new id replaces it.",
     ),
     "exactly-once": Scenario(
         exactly_once,

@@ -47,7 +47,7 @@ class Server(section_5.Server):
         return super().call(peer, max_entries) if peer in self.state.peers else None
 
     def reply_to(self, request: Any) -> Any:
-        """As a new server, note who has added us, and vote only for logs that have what was committed then."""
+        """As a new server, note the first leader's term and commit index, and vote only for logs that reach them."""
         if isinstance(request, AppendEntries):
             membership.note_first_leader(self.state, request)
         if isinstance(request, RequestVote) and membership.disregards_since_we_joined(self.state, request):

@@ -14,6 +14,7 @@ from raft_threads.server.client.server_reports import ServerReport, ask_all_serv
 from raft_threads.server.network.addresses import Address
 from raft_threads.server.network.client_messages import Welcome
 from raft_threads.server.network.connection import ONE_CLUSTER_ADVICE, Connect, Connection, OtherCluster
+from raft_threads.server.storage.interface import REJOIN
 from raft_threads.server.system.runtime import Runtime
 
 
@@ -92,12 +93,15 @@ def other_clusters(reports: Sequence[ServerReport]) -> list[str]:
 
 
 def _outlived(first: ServerReport, found: ServerReport) -> str:
-    """Return what to do if the client meets another cluster later. Most likely, all servers were wiped since."""
+    """Return what to do if the client meets another cluster later. It can't tell whether the old one still runs."""
     if (first.id, first.address) == (found.id, found.address):
-        return f"{first.id} at {first.address} has lost its data and started a new cluster; make a new client to use it"
+        return (
+            f"{first.id} at {first.address} has lost its data and started a new cluster; make a new client only if all "
+            f"servers were wiped, and otherwise {REJOIN}"
+        )
     return (
         f"{found.id} at {found.address} belongs to a different cluster than {first.id} at {first.address} did; "
-        "make a new client to use it, and check with `status` whether all servers belong to one cluster"
+        f"make a new client only if all servers were wiped, and otherwise {ONE_CLUSTER_ADVICE}"
     )
 
 

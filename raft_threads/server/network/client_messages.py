@@ -124,7 +124,10 @@ class NotLeader(NoResult):
 
 
 class NotExecuted(NoResult):
-    """The command was not executed, and never will be. The client can send it again."""
+    """This attempt was not executed, and never will be. If an earlier one's outcome was unknown, it still is.
+
+    From a `Client`, it covers all attempts of the call, so you can repeat the call.
+    """
 
     outcome = Outcome.FAILED
 
@@ -134,7 +137,11 @@ class QueryFailed(NotExecuted):
 
 
 class OutcomeUnknown(NoResult):
-    """The command may have been executed, or may still be. Read before you send it again."""
+    """The command may have been executed, or may still be, even after a read that doesn't show it.
+
+    To be executed only once, it must be sent again in the same session and with the same number (§8). A `Client` does
+    that within one call, but a second call is a new command.
+    """
 
     outcome = Outcome.UNKNOWN
 

@@ -1,4 +1,4 @@
-"""Checks who is at the other end of a connection, so that two clusters never mix (§5.1).
+"""Checks who is at the other end of a connection, and rejects a server that shows another cluster (§5.1).
 
 A connection begins with the caller's Hello, and the server's Welcome.
 """

@@ -20,6 +20,11 @@ from raft_threads.state import Role, State
 PATIENCE_WITH_LEARNERS = 5.0
 # How often to check whether the operator still waits for a membership change (seconds).
 CHECK_CLIENT_EVERY = 0.2
+# `members list` can't tell whether a change is complete, because it shows C_new before that is committed.
+KEEP_OLD_SERVERS = (
+    "keep the old servers running until `members set` with the new list succeeds, or says that the cluster already has "
+    "these servers"
+)
 
 
 def change_members(
@@ -44,7 +49,7 @@ def change_members(
         if check is not None:
             _check_again(monitor, change, check)
         if change.wait(deadline - monitor.now()) is None:
-            raise OutcomeUnknown("the change has begun, but is not complete yet; see `members list`")
+            raise OutcomeUnknown(f"the change has begun, but is not complete yet; {KEEP_OLD_SERVERS}")
     finally:
         _stop_waiting_for(monitor, change)
     return Configuration(tuple(new_members))

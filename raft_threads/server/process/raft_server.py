@@ -37,8 +37,8 @@ from raft_threads.timing import Timing
 logger = logging.getLogger(__name__)
 
 _WAITS = (
-    "waits for `members add`, and does not vote until then; if it is one of the first servers of a cluster that has "
-    f"never had a leader, {START_AS_FIRST_SERVER}"
+    "waits for `members add`, and does not vote until a leader has contacted it; if it is one of the first servers of "
+    f"a cluster that has never had a leader, {START_AS_FIRST_SERVER}"
 )
 _Server = TypeVar("_Server", bound="RaftServer")
 

@@ -11,10 +11,17 @@ from typing import Any
 from raft_threads.configuration import Configuration, Member
 from raft_threads.log import Log
 from raft_threads.server.storage.earlier_releases import cluster_id_in
-from raft_threads.server.storage.interface import START_AS_FIRST_SERVER, ClusterIdentity, SavedState, StorageError
+from raft_threads.server.storage.interface import (
+    OPTIONS_OF_A_NEW_SERVER,
+    REJOIN,
+    START_AS_FIRST_SERVER,
+    ClusterIdentity,
+    SavedState,
+    StorageError,
+)
 from raft_threads.state import State
 
-_ADD_SERVERS = "add servers by starting each with --join and a new --data-dir, and then using `members add`"
+_ADD_SERVERS = f"add servers by starting each with {OPTIONS_OF_A_NEW_SERVER}, and then using `members add`"
 
 
 def saved_identity(saved: SavedState, given: Configuration) -> ClusterIdentity:
@@ -44,14 +51,15 @@ def refuse_other_servers(server: str, identity: ClusterIdentity, log: Log, given
     elif ours == (server,) and not theirs:
         # The first start may have lacked --join. Then dropping it again would leave two clusters.
         advice = (
-            "it started its own cluster; to join another one, start it with --join and a new --data-dir. Or, to keep "
+            f"it started its own cluster; to join another one, start it with {OPTIONS_OF_A_NEW_SERVER}. Or, to keep "
             f"its own cluster, start it with only {server} in --cluster, and don't use --join"
         )
     elif ours == (server,):
         # The first list may have been too short. Then the other servers have a cluster without this one.
         advice = (
             f"it started its own cluster; start it with only {server} in --cluster, and {_ADD_SERVERS}. Or, if you "
-            "need nothing in the directory, empty it and start the server again"
+            "need nothing in the directory, and the server has never run as a member of the listed cluster, empty the "
+            f"directory and start the server again. If it has run as one, {REJOIN}"
         )
     elif not theirs.issuperset(ours):
         advice = f"it belongs to the cluster of {', '.join(ours)}; name them all in --cluster, and don't use --join"

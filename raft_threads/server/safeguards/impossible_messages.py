@@ -18,7 +18,7 @@ class SafetyViolation(Exception):
     """A message shows that a property of Fig. 3 was violated.
 
     Possible causes are two clusters with the same name, a data directory restored from an old backup, or a bug. The
-    rules don't act on such a message, so that the damage does not spread.
+    rules don't act on such a message. But we can miss one, because we need commit_index, which a restart forgets.
     """
 
 

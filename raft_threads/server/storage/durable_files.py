@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import BinaryIO, Callable, Optional, Union
 
 from raft_threads.server.storage.directory_lock import DirectoryLock
-from raft_threads.server.storage.interface import EMPTY_IF_NEW, RESTORE_OR_REJOIN, StorageError
+from raft_threads.server.storage.interface import EMPTY_IF_NEW, REJOIN, StorageError
 from raft_threads.server.system.platforms import BINARY, OPENS_DIRECTORIES, open_unchanging, replace, write_at
 from raft_threads.server.system.platforms import sync_file as sync_file
 
@@ -20,7 +20,7 @@ CANNOT_SYNC = (
     "its file system cannot sync a directory (a shared folder of a virtual machine?), so a crash could lose files; "
     "use a --data-dir on a local disk"
 )
-_GONE = f"was deleted or moved while the server ran, or replaced by a copy; {RESTORE_OR_REJOIN}"
+_GONE = f"was deleted or moved while the server ran, or replaced by a copy; {REJOIN}"
 
 
 class Directory:

@@ -13,13 +13,16 @@ from typing import Callable, NamedTuple, Optional, Protocol
 from raft_threads.log import LogEntry, SnapshotMetadata
 from raft_threads.state import Unsaved
 
-# What an operator can safely do. A member that merely gets an empty directory has forgotten its vote. And without
-# --join, an empty server takes itself for one of a new cluster's first servers.
-REJOIN = (
-    "remove the server from the cluster, empty the directory, and add the server again: start it with --join, and use "
-    "`members add`"
+# What an operator can safely do. A server with an empty directory has forgotten its vote and its entries, and a server
+# that has missed the removal would still count it under its old id (Diss. §3.8). Without --join, an empty server takes
+# itself for one of a new cluster's first servers.
+OPTIONS_OF_A_NEW_SERVER = "an --id that the cluster has never used, --join and a new --data-dir"
+HOW_TO_REPLACE = (
+    f"stop it; use `members remove` if it is a member; start one with {OPTIONS_OF_A_NEW_SERVER}; use `members add`; "
+    "update the clients' lists"
 )
-RESTORE_OR_REJOIN = f"restore the directory as it was when the server last stopped, or {REJOIN}"
+REJOIN = f"replace the server: {HOW_TO_REPLACE}"
+RESTORE_OR_REJOIN = f"restore the directory as it was when the server last stopped, if it was intact then, or {REJOIN}"
 EMPTY_IF_NEW = f"use an empty --data-dir if this server is new; otherwise {RESTORE_OR_REJOIN}"
 # The old directory remembers --join, and a server that lists only itself would start a cluster of its own. A server
 # that runs on meanwhile would acknowledge the first leader's entries, and then lose them with its directory.
@@ -30,7 +33,7 @@ START_AS_FIRST_SERVER = (
 
 
 class ClusterIdentity(NamedTuple):
-    """Which cluster a server belongs to. It keeps an operator's mistake from mixing the logs of two clusters.
+    """Which cluster a server belongs to. Servers compare it to notice that an operator has mixed up two clusters.
 
     `first_servers` are the servers that the cluster began with; empty if this server was added later. `cluster_id` is
     in the cluster's first entry. It is None until that entry is committed, and blank if the cluster has none.

@@ -37,14 +37,17 @@ def test_the_undo_works_or_names_a_remedy_that_does(moves, undo):
             cluster.run_for(5)
             return " ".join(type_in(line).split())
 
+        members = {"n1", "n2", "n3"}
         type_slowly("timeout 1")
         for line in f"{moves}, {undo}".split(", "):
             said = type_slowly(line)
-            if remedy := re.search(r"as a new server: (.*?)\.", said):
+            if remedy := re.search(r"new server instead: (crash (\d), add (\d))\.", said):
+                assert f"n{remedy[3]}" not in cluster.servers
+                members ^= {f"n{remedy[2]}", f"n{remedy[3]}"}
                 said = " ".join(map(type_slowly, remedy[1].split(", ")))
             assert not re.search("not executed|outcome unknown", said)
         assert "x is absent" in type_slowly("get x")
-        assert sorted(cluster.members()) == ["n1", "n2", "n3"]
+        assert set(cluster.members()) == members
         cluster.put("y", "1")
         cluster.wait_until_applied_everywhere(cluster.members())
 
@@ -71,7 +74,7 @@ def test_a_former_leader_whose_term_another_removed_server_has_raised_gets_the_r
         cluster.run_for(5)
         said = " ".join(type_in("add 2").split())
         assert "n2 has a newer term" in said and "raised" not in said
-        for line in re.search(r"as a new server: (.*?)\.", said)[1].split(", "):
+        for line in re.search(r"new server instead: (.*?)\.", said)[1].split(", "):
             cluster.run_for(5)
             type_in(line)
-        assert sorted(cluster.members()) == ["n2", "n3", "n4", "n5"]
+        assert sorted(cluster.members()) == ["n3", "n4", "n5", "n6"]
