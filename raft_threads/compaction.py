@@ -100,7 +100,7 @@ def handle_install_snapshot_reply(
     """Update next_index and match_index for `peer` if it now has the snapshot: the next entry comes after it (§7).
 
     It has the snapshot if `bytes_stored` is None. As with AppendEntries, use the reply only if it
-    `answers_our_leadership`, decrease no index, and advance commit_index, because `peer` may complete a majority.
+    `answers_our_leadership`, and decrease no index.
     """
     election.adopt_newer_term(state, reply.term)
     if replication.answers_our_leadership(state, request, reply) and reply.bytes_stored is None:
@@ -223,7 +223,7 @@ def was_abandoned(state: State) -> bool:
 
 
 def install_snapshot(state: State, metadata: SnapshotMetadata) -> bool:
-    """Replace the log with the snapshot, which is now on disk; return whether we retain entries after it.
+    """Replace the log with the snapshot, which is now on disk; return whether our log had its last entry.
 
     These are rules 6 and 7 of Fig. 13. A snapshot has only committed entries, so raise commit_index to its last one, if
     it is lower. The apply thread does rule 8: see `must_reset_state_machine`.
@@ -240,7 +240,7 @@ def install_snapshot(state: State, metadata: SnapshotMetadata) -> bool:
 def has_its_last_entry(state: State, metadata: SnapshotMetadata) -> bool:
     """Return whether our log has the snapshot's last included entry: then retain the entries that follow it.
 
-    This is rule 6 of Fig. 13. By Log Matching, the snapshot then covers exactly the entries before it in our log.
+    This is rule 6 of Fig. 13. By Log Matching, the snapshot then covers exactly our log up to and including it.
     """
     return state.log.term_at(metadata.last_included_index) == metadata.last_included_term
 

@@ -254,7 +254,7 @@ def test_many_commands_proposed_at_once_are_executed_in_their_order(cluster: Sim
     assert commands(cluster, "n1") == increments
 
 
-def test_commands_are_in_doubt_when_time_is_up_and_have_failed_once_another_leader_replaces_them(
+def test_commands_are_in_doubt_when_time_is_up_and_have_failed_once_others_are_committed_in_their_place(
     cluster: SimulatedCluster,
 ) -> None:
     """§8: At first, they may still be committed. Then another entry is, at the same index (State Machine Safety)."""

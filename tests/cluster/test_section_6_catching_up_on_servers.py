@@ -35,7 +35,7 @@ def with_n1_catching_up(simulated: SimulatedRuns) -> SimulatedCluster:
 
 @pytest.mark.parametrize("restarts", [False, True])
 def test_a_server_that_catches_up_does_not_elect_itself(simulated: SimulatedRuns, restarts: bool) -> None:
-    """§6: Otherwise it would acknowledge a write, and lose it when it meets the others again."""
+    """Ours, not the paper's: otherwise it would acknowledge a write, and lose it when it meets the others again."""
     cluster = with_n1_catching_up(simulated)
     if restarts:
         cluster.crash("n1")
@@ -51,7 +51,7 @@ def test_a_server_that_catches_up_does_not_elect_itself(simulated: SimulatedRuns
 
 
 def test_a_server_that_catches_up_does_not_vote_as_it_could_before(simulated: SimulatedRuns) -> None:
-    """§6: n1 was a member before. It has forgotten that it agreed to remove n3, and n3 does not know it."""
+    """Ours, not the paper's: n1 has forgotten that it agreed to remove n3, and n3 does not know of its removal."""
     cluster = simulated(5, bootstrap=["n1", "n2", "n3"], options=Options(max_entries_per_message=1))
     cluster.elect("n2")
     cluster.put("x", "1", via="n2")

@@ -35,7 +35,7 @@ def test_a_leader_that_may_choose_takes_the_server_with_most_of_its_log():
 
 
 def test_a_leader_chooses_among_the_servers_of_the_latest_configuration():
-    """§6: Once C_new is in the log, only its servers may take over."""
+    """Ours, not the paper's: once C_new is in the log, only its servers may take over."""
     n1 = leader(1, 1, 1, match_index={"n2": 1, "n3": 2}, latest=C_NEW)
 
     target = extensions.begin_transfer(n1, None)

@@ -80,7 +80,7 @@ def test_a_whole_line_whose_fields_make_no_sense_is_refused(content):
 
 @pytest.mark.parametrize("content", [b"0 1 command x", b"1 0 command x", b"1 1 gossip x"])
 def test_a_line_that_cannot_be_a_log_entry_is_refused(content):
-    """F2.State.3: The first index is 1, and so is the first term with a leader."""
+    """F2.State.3: The first index is 1, and term 0 has no leader."""
     line = add_checksum(content)
 
     with pytest.raises(BadLine):

@@ -259,12 +259,15 @@ def overwrite(state, index, prev_term):
 
 
 @pytest.mark.rule("S6.6")
-@pytest.mark.parametrize("begins, replaced, latest", [(0, 1, C_OLD), (0, 2, C_OLD_NEW), (5, 6, C_OLD)])
-def test_a_server_falls_back_to_the_latest_configuration_that_its_log_still_has(begins, replaced, latest):
+@pytest.mark.parametrize(
+    "begins, appended, latest", [(0, [C_OLD_NEW], C_OLD), (0, [C_OLD_NEW, C_NEW], C_OLD_NEW), (5, [C_OLD_NEW], C_OLD)]
+)
+def test_a_server_falls_back_to_the_latest_configuration_that_its_log_still_has(begins, appended, latest):
     """S6.6: Another leader's entry replaces C_new or C_old,new. The snapshot may have the configuration before (§7)."""
     log = Log([], snapshot_up_to(begins, min(begins, 1), C_OLD))
-    log.append(configuration_entry(begins + 1, 1, C_OLD_NEW))
-    log.append(configuration_entry(begins + 2, 1, C_NEW))
+    for configuration in appended:
+        log.append(configuration_entry(log.last_index + 1, 1, configuration))
+    replaced = log.last_index
     state = State(id="S1", current_term=1, log=log, commit_index=begins)
     overwrite(state, replaced, min(replaced - 1, 1))
     assert (state.configuration, state.log.configuration_index) == (latest, replaced - 1)

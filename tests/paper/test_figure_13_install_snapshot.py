@@ -301,20 +301,19 @@ def test_a_configuration_after_the_snapshot_counts_more():
 
 @pytest.mark.parametrize("bytes_stored, matches", [(None, 5), (0, 0), (5, 0)])
 def test_the_leader_continues_after_the_snapshot_once_the_follower_has_it(bytes_stored, matches):
-    """§7: A follower that has the snapshot stores all entries up to its last one. The leader counts it for them."""
-    n1 = leader(3, 3, 3, 3, 3, 3, next_index={"n2": 1})
+    """§7: A follower that has the snapshot stores all entries up to its last one."""
+    n1 = leader(3, after=(7, 3), next_index={"n2": 1})  # it has taken a newer snapshot in the meantime
     request, reply = install_snapshot(2, last_included=(5, 3)), InstallSnapshotReply(3, bytes_stored)
 
     compaction.handle_install_snapshot_reply(n1, "n2", request, reply)
 
     assert n1.match_index["n2"] == matches
     assert n1.next_index["n2"] == matches + 1
-    assert n1.commit_index == matches
 
 
 @pytest.mark.parametrize("request_term, reply_term", [(2, 2), (2, 3), (3, 2)])
 def test_an_answer_of_an_earlier_term_to_a_snapshot_changes_nothing(request_term, reply_term):
-    """§5.5: In an earlier term, the leader had another log."""
+    """§5.5: As with AppendEntries, a leader uses a reply only if it and its request have the current term."""
     n1, request = leader(3, 3, 3), install_snapshot(2, term=request_term, last_included=(2, 2))
 
     compaction.handle_install_snapshot_reply(n1, "n2", request, InstallSnapshotReply(reply_term))

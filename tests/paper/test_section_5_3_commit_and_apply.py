@@ -1,4 +1,4 @@
-"""§5.3, paragraph 4: when an entry is committed, how followers learn of it, and which entries a server applies."""
+"""§5.3, paragraph 3: when an entry is committed, how followers learn of it, and which entries a server applies."""
 
 import pytest
 from drawing import FIVE, THREE, append_entries, leader, log_of, server, subsets_of

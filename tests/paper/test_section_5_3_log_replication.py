@@ -179,7 +179,7 @@ def test_no_rejection_deletes_an_entry_before_prev_log_index():
     ids=["in a heartbeat", "before the new entry", "at the new entry"],
 )
 def test_a_conflict_with_a_deposed_leader_deletes_nothing(sent, prev):
-    """F2.AppendEntries.1: A follower checks the term first. Only the current leader has all committed entries."""
+    """F2.AppendEntries.1: A follower checks the term first. An older term's leader may lack committed entries."""
     n2 = server(1, 3, id="n2", current_term=3)
     request = append_entries(*sent, term=2, prev=prev)
 

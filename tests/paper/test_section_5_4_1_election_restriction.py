@@ -6,7 +6,7 @@ from drawing import candidate, log_of, server
 from raft_threads import election
 from raft_threads.messages import RequestVote
 
-# Paragraph 3: "the RPC includes information about the candidate's log, and the voter denies its vote if its own log is
+# Paragraph 2: "the RPC includes information about the candidate's log, and the voter denies its vote if its own log is
 # more up-to-date"
 
 
@@ -33,7 +33,7 @@ def test_a_vote_request_carries_the_candidates_last_entry():
     assert request == RequestVote(term=5, candidate_id="n1", last_log_index=3, last_log_term=4)
 
 
-# Paragraph 4: which of two logs is more up-to-date
+# Paragraph 3: which of two logs is more up-to-date
 
 
 @pytest.mark.rule("F2.RequestVote.2.2")

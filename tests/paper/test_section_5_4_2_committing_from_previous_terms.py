@@ -8,8 +8,8 @@ from raft_threads import replication
 
 @pytest.mark.rule("F2.Leaders.4")
 def test_an_entry_of_an_earlier_term_is_not_committed_by_counting_replicas():
-    """F2.Leaders.4: All servers store entry 2, but its term is not the leader's. So it is not committed yet."""
-    n1 = leader(1, 2, current_term=4, match_index={"n2": 2, "n3": 2})
+    """F2.Leaders.4: A majority stores entry 2, but its term is not the leader's. So it is not committed yet."""
+    n1 = leader(1, 2, current_term=4, match_index={"n2": 2})
 
     replication.advance_commit_index(n1)
 
@@ -29,7 +29,7 @@ def test_an_entry_of_the_leaders_term_commits_all_that_come_before_it():
 
 @pytest.mark.rule("F2.State.4")
 def test_the_commit_index_of_a_leader_never_decreases():
-    """F2.State.4: A new leader knows which entries are committed, before it knows which servers store them."""
+    """F2.State.4: What a leader knows to be committed stays so, whatever match_index says."""
     n1 = leader(1, 1, commit_index=2, match_index={"n1": 1, "n2": 1, "n3": 1})
 
     replication.advance_commit_index(n1)

@@ -1,4 +1,4 @@
-"""§6, the first issue: new servers catch up before they vote. In rounds, as Diss. §4.2.1 says."""
+"""§6, the first issue: new servers catch up before they vote. In rounds: compare Diss. §4.2.1."""
 
 import pytest
 from drawing import THREE, catching_up, configuration_entry, members, server
@@ -103,7 +103,7 @@ def test_a_new_server_has_caught_up_when_a_round_was_shorter_than_an_election_ti
 
 
 def test_a_server_that_has_caught_up_begins_no_other_round():
-    """Diss. §4.2.1: Its later answers end no round."""
+    """Ours, not the paper's: its later answers end no round."""
     n1 = catching_up("n4", match_index={"n4": 2}, caught_up={"n4"})
 
     took = membership.record_catch_up(n1, "n4", now=9.0, election_timeout=TIMEOUT)
@@ -278,5 +278,5 @@ def test_the_step_after_catching_up_is_joint_consensus():
 
 @pytest.mark.parametrize("terms, servers, waits", [((), (), True), ((1,), (), False), ((), THREE, False)])
 def test_only_a_server_without_entries_and_configuration_waits_to_be_added(terms, servers, waits):
-    """§6: A server with entries was added already, and one with a configuration has founded the cluster."""
+    """Ours, not the paper's: a server with entries has heard from a leader; a first server has a configuration."""
     assert membership.waits_to_be_added(server(*terms, servers=servers)) == waits

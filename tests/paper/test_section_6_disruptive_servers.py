@@ -27,7 +27,7 @@ def test_a_server_that_hears_from_a_leader_disregards_requests_for_votes(hears_f
 
 @pytest.mark.parametrize("told_to_stand", [True, False])
 def test_a_server_that_the_leader_told_to_stand_is_not_disregarded(told_to_stand):
-    """Diss. §3.10: The leader hands over, so the others answer although they hear from it."""
+    """Diss. §4.2.3: The leader hands over, so the others answer although they hear from it."""
     n1 = server(1)
 
     election.begin_election(n1, told_to_stand=told_to_stand)
@@ -83,7 +83,7 @@ def test_a_server_of_either_configuration_may_start_an_election_in_joint_consens
     "commit_index, may_start", [(1, True), (2, False)], ids=["C_new may be rolled back", "removed"]
 )
 def test_a_server_that_knows_that_it_was_removed_starts_no_election(commit_index, may_start):
-    """§6: Until C_new is committed, the removed server may be the only one that has it. Then no other can win."""
+    """§6: Until C_new is committed, the removed server alone may have it. In a cluster of two, only it can win."""
     n1 = configured(LEAVING, WITHOUT_N1, commit_index=commit_index)
 
     may_start_election = membership.may_start_election(n1)

@@ -24,7 +24,7 @@ from raft_threads.state import State
 
 C3, LATER = Configuration.of(THREE), joint(THREE, ("n4",))
 
-# Paragraph 3: "Each server takes snapshots independently, covering just the committed entries in its log"
+# Paragraph 4: "Each server takes snapshots independently, covering just the committed entries in its log"
 
 
 @pytest.mark.rule("S7.1", "S7.2")
@@ -345,7 +345,7 @@ def test_a_prefix_is_discarded_for_a_snapshot_that_the_log_agrees_with():
 
 @pytest.mark.parametrize("index, term", [(4, 1), (2, 2), (6, 3)])
 def test_nothing_is_discarded_for_a_snapshot_that_the_log_does_not_agree_with(index, term):
-    """F13.7: Then the entire log must go."""
+    """F13.7: `discard_up_to` keeps the later entries, so it needs the snapshot's last entry in the log."""
     log = log_of(2, 3, after=(3, 2))
 
     with pytest.raises(ValueError):

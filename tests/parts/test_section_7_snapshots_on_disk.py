@@ -403,7 +403,7 @@ def test_a_log_and_a_snapshot_that_do_not_belong_together_are_refused(
     with pytest.raises(StorageError, match=words):
         opened(tmp_path)
     assert "restore the directory" in refusal(tmp_path)
-    assert "add the server again" in refusal(tmp_path)
+    assert "replace the server" in refusal(tmp_path)
 
 
 def test_a_damaged_snapshot_is_refused_with_file_and_line(tmp_path: Path) -> None:
@@ -414,7 +414,7 @@ def test_a_damaged_snapshot_is_refused_with_file_and_line(tmp_path: Path) -> Non
         lay_out(tmp_path, log_from(6, 2), spoiled, prev=(5, 2))
         words = refusal(tmp_path)
         assert re.search(re.escape(f"{tmp_path / 'snapshot'} is damaged (line {number}") + "[: ]", words)
-        assert "remove the server from the cluster, empty the directory, and add the server again" in words
+        assert "an --id that the cluster has never used, --join and a new --data-dir" in words
 
 
 def test_a_snapshot_that_is_damaged_after_the_start_is_noticed_when_it_is_read(tmp_path: Path) -> None:

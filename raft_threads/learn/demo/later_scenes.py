@@ -40,8 +40,8 @@ def add_two(show: Show, cluster: Cluster) -> None:
         f"{listed(newcomers)} start, and are added",
         "§6, Fig. 11",
         "They don't belong to a cluster yet. First the leader sends them its log. Then it appends C_old,new. "
-        "Each server uses this configuration as soon as it is in its log, committed or not. From then on, every "
-        "decision needs two majorities: one of the old servers and one of the new ones. Once C_old,new is committed, "
+        "Each server uses this configuration as soon as it is in its log, committed or not. A server that uses it "
+        "needs two majorities: one of the old servers and one of the new ones. Once C_old,new is committed, "
         "the leader appends C_new.",
     )
     for server in newcomers:

@@ -22,7 +22,8 @@ def replication(show: Show) -> None:
     stage.scene(
         f"{leader} is elected, and replicates a command",
         "§5.3",
-        "An entry is committed once a majority has it on disk. The followers learn that a little later.",
+        "An entry of the leader's own term is committed once a majority has it on disk. The followers learn that a "
+        "little later.",
     )
     cluster = show.start_directed_cluster(PATIENT_TIMING, closely=True)
     cluster.elect(leader)

@@ -86,7 +86,7 @@ def play(player: Player) -> None:
     player.show(
         f"{lonely} is connected again, and the others discover its newer term",
         draw(cluster, drawn),
-        f"{leader} was a healthy leader. It steps down anyway, because a newer term always wins. So the cluster "
+        f"{leader} was a healthy leader. It steps down anyway, because a newer term wins. So the cluster "
         f"needs another election, which {cluster.state(lonely).leader_id} wins. A candidate becomes a follower when it "
         "discovers a newer term, or a leader of its own term.",
         [

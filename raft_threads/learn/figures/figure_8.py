@@ -78,8 +78,8 @@ def play(player: Player) -> None:
     player.show(
         "After (e): S1 crashes, and S5 cannot win an election",
         draw_logs(cluster, annotated(player, votes)),
-        "The logs of S2 and S3 end in term 4, but S5's log ends in term 3. So only S4 votes for S5, now and in "
-        "any later term, and x=2 can never be overwritten.",
+        "The logs of S2 and S3 end in term 4, but S5's log ends in term 3. So only S4 votes for S5. S2 and S3 deny "
+        "their votes as long as S5 lacks x=2, so x=2 can never be overwritten.",
         [Stop(election.grants_vote, "state.log.last_term == request.term - 1")],
     )
 

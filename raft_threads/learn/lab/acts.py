@@ -24,6 +24,8 @@ from raft_threads.server.network.client_messages import (
     ChangeMembers,
     Command,
     CommandResult,
+    Done,
+    MembersReply,
     Outcome,
     Query,
     Refusal,
@@ -88,10 +90,12 @@ def restart(run: Run, *servers: str) -> None:
 
 
 def timeout(run: Run, *servers: str) -> None:
-    """Have the election timeouts of servers elapse."""
+    """Have servers start an election as in a transfer: without Pre-Vote, and even if the others hear from a leader."""
     for server in known(run, servers):
         if server in run.cluster.running:
+            run.moments.is_forcing_an_election = True
             run.cluster.node(server).expire_election_timer()
+            run.moments.is_forcing_an_election = False
 
 
 # The network
@@ -126,7 +130,8 @@ def lose(run: Run, number: int) -> None:
         is_answer = type(flight.message) in REPLY_TO.values()
         asks = flight.receiver if is_answer else flight.sender
         why = (
-            f"It was on its way from {flight.sender} to {flight.receiver}. {asks} gets no reply, so it will ask again."
+            f"It was on its way from {flight.sender} to {flight.receiver}. {asks} gets no reply. "
+            "A server asks again if it still needs one."
         )
         run.moments.tell(Words("You drop a message", why, "F2.Leaders.3", 2))
         run.cluster.network.lose(number)
@@ -201,11 +206,15 @@ def ask(run: Run, text: str, server: str, request: Any) -> None:
     cluster, moments = run.cluster, run.moments
     known(run, [server])
     number = next(run.client_numbers)
+    if isinstance(request, TakeSnapshot):
+        why, rule = "Each server takes its own snapshots.", "S7.1"
+    else:
+        why, rule = "Only the leader handles clients' requests.", "S8.1"
 
     def main() -> None:
         at, answer = server, None
         for _ in range(MOST_TRIES):
-            asks = Words(f"A client asks {at}: {text}", "Only the leader handles clients' requests.", "S8.1")
+            asks = Words(f"A client asks {at}: {text}", why, rule)
             moments.tell(asks, client=number, text=text, server=at)
             answer = Exchange(cluster.network, "client", at, request).wait(PATIENCE * SECOND)
             if not (isinstance(answer, Refusal) and answer.outcome is Outcome.NOT_LEADER):
@@ -224,10 +233,16 @@ def answer_to(text: str, answer: Any) -> Words:
         return Words(f"The client hears: {text} {fate}", f"{answer.message[:1].upper()}{answer.message[1:]}.", "", 2)
     if answer is None or isinstance(answer, Refused):
         return Words(f"The client gets no answer: {text}", "The command may or may not have been executed.", "S8.3", 2)
-    value = json.loads(answer.result).get("value") if isinstance(answer, CommandResult) else None
-    if value is not None:
-        return Words(f"The client reads {value}", "The leader answered without writing to its log.", "S8.8", 2)
-    return Words(f"The client gets its answer: {text}", "The leader has applied the command.", "F2.Leaders.2", 2)
+    gets_its_answer = f"The client gets its answer: {text}"
+    if isinstance(answer, Done):  # a transfer or a snapshot, which is not a command
+        return Words(gets_its_answer, f"The server reports: {answer.message}.", "", 2)
+    if isinstance(answer, MembersReply):
+        return Words(gets_its_answer, "C_new is committed, so the change is complete.", "", 2)
+    result = json.loads(answer.result) if isinstance(answer, CommandResult) else {}
+    if "value" in result:
+        reads = "finds no such key" if result["value"] is None else f"reads {result['value']}"
+        return Words(f"The client {reads}", "The leader answered without writing to its log.", "S8.8", 2)
+    return Words(gets_its_answer, "The leader has applied the command.", "F2.Leaders.2", 2)
 
 
 NAMES = "put get crash restart timeout cut-off cut heal lose hold slow pre-vote add remove snapshot transfer".split()

@@ -38,6 +38,8 @@ class Moments:
         self.is_staged = False
         # Whether the page gives the logs its large space.
         self.is_about_logs = False
+        # Whether the reader's "Time out" is the cause of the present events.
+        self.is_forcing_an_election = False
         self._now = now
         self.begin([])
 
@@ -184,7 +186,12 @@ class Moments:
         words = words_for(event, self._requests.get(event.server), remarks)
         if words and isinstance(event, events.BecameLeader):
             for old in self.leaders(below=event.state.term):
-                words = words._replace(why=f"{old} still thinks that it is the leader, but can't reach a majority.")
+                words = words._replace(
+                    why=f"{old} still thinks that it is the leader, but a majority has a newer term."
+                )
+        if words and isinstance(event, events.ElectionTimedOut) and self.is_forcing_an_election:
+            why = "As in a leadership transfer, it skips Pre-Vote, and servers answer even if they hear from a leader."
+            words = words._replace(what="times out at your request", why=why, read="Diss. §3.10")
         return words
 
     def _commit_index(self, event: events.Event) -> int:

@@ -74,5 +74,6 @@ def reason(before: State, after: State) -> str:
         )
     return (
         f"S1 knows that three of five servers store the entries up to {stored}. But entry {stored} is from term "
-        f"{term}, not {after.current_term}, so S1 does not commit it: a later leader might replace it (Fig. 8)."
+        f"{term}, not {after.current_term}, so S1 does not commit it. A leader never commits an older entry by "
+        "counting replicas, because in some cases a later leader could still replace it (Fig. 8)."
     )

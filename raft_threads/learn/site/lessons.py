@@ -45,7 +45,7 @@ LESSONS = {
             "S1 was disconnected, and its term has grown. Now it comes back. What does the leader, S3, do?",
             ("It steps down", "It goes on leading, and S1 follows"),
             0,
-            "A newer term always wins, even over a healthy leader. So no server needs a clock to tell what is old.",
+            "A newer term wins, even over a healthy leader. So no server needs a clock to tell what is old.",
         ),
     ),
     "5.2-leader-election": Lesson(
@@ -111,9 +111,10 @@ LESSONS = {
             "figure-5",
             1,
             "S1 and S2 have two votes each. What if both wait the same time, and try again?",
-            ("They split the votes again", "The first one to answer wins"),
+            ("They may split the votes again", "The first one to answer wins"),
             0,
-            "Each votes for itself again, and so on forever. So each waits for a random time: here S1 is first.",
+            "Each votes for itself again, and that may go on forever. So each waits for a random time: here S1 is "
+            "first.",
         ),
     ),
     "6-membership": Lesson(

@@ -29,6 +29,9 @@ class Restarted(Event):
         log, short = "an empty log", "starts"
         if self.entries:
             log, short = f"{counted(len(self.entries))} on disk", f"starts, {counted(len(self.entries))}"
+        if self.start.last_included_index:
+            snapshot = f"a snapshot up to entry {self.start.last_included_index}"
+            log = f"{snapshot} and {log}" if self.entries else snapshot
         sentence = f"starts as a follower in term {self.state.term}, with {log}"
         if not self.entries and not self.state.term:
             why = "All servers start as followers, and wait for a leader."
@@ -88,7 +91,7 @@ class VoteGranted(Event):
 
     def words(self) -> Words:
         sentence = f"votes for {self.candidate} in term {self.state.term}"
-        why = "A server votes once per term, and only for a candidate whose log is up-to-date."
+        why = "A server votes once per term, and only for a candidate whose log is at least as up-to-date as its own."
         return Words(sentence, f"votes for {self.candidate}", why, "F2.RequestVote.2", mark="vote")
 
 
@@ -127,7 +130,7 @@ class VoteDenied(Event):
             return f"its own log is more up-to-date than {self.candidate}'s", "§5.4.1", "F2.RequestVote.2.2"
         if mine.leader_id is not None:  # it has ignored a candidate of its own term, which looks like a denial
             return f"it heard from leader {mine.leader_id} less than an election timeout ago", "§6", "S6.12"
-        return f"it was added later, and {self.candidate}'s log ends before that", "§6", ""
+        return f"it was added later, and {self.candidate}'s log ends before that", "not in the paper", ""
 
 
 @dataclass(frozen=True)
@@ -224,6 +227,8 @@ class CommitAdvanced(Event):
             why = f"A majority of the servers stores entry {last}."
             return Words(f"commits {span_text(first, last)}", short, why, "F2.Leaders.4", size=2, mark="commit")
         sentence = f"learns that {span_text(first, last)} {'is' if first == last else 'are'} committed"
+        if last == self.state.last_included_index:
+            return Words(sentence, short, "A snapshot contains only committed entries.", "S7.1", mark="commit")
         why = f"{self.state.leader_id}'s AppendEntries carries its commit index."
         return Words(sentence, short, why, "F2.AppendEntries.5", mark="commit")
 

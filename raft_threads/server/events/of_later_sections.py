@@ -26,7 +26,7 @@ class ConfigurationChanged(Event):
         if self.index == self.state.last_included_index:
             origin = "from the snapshot" if self.index else "with which it started"
         if self.configuration.is_joint:
-            why, rule = "Decisions now need a majority of C_old and a majority of C_new.", "S6.4"
+            why, rule = "This server now needs a majority of C_old and a majority of C_new.", "S6.4"
         else:
             why, rule = "A server uses the latest configuration in its log, committed or not.", "S6.6"
         servers = entry_text.configuration_text(self.configuration)
@@ -59,7 +59,7 @@ class CatchUpRoundEnded(Event):
     def words(self) -> Words:
         sentence = f"has brought {self.learner} up to date in {self.seconds * 1000:.0f} ms"
         why = "A new server has caught up once a round of replication takes less than an election timeout."
-        return Words(sentence, why=why, rule="S6.9", read="Diss. §4.2.1")
+        return Words(sentence, why=why, rule="S6.9", read="compare Diss. §4.2.1")
 
 
 @dataclass(frozen=True)
@@ -93,21 +93,23 @@ class RequestVoteDisregarded(Event):
 
     def words(self) -> Words:
         sentence = f"ignores {self.candidate}'s request for a vote in term {self.term}"
-        cause = self._cause()
-        return Words(sentence, f"ignores {self.candidate}", f"{cause[0].upper()}{cause[1:]}.", "S6.12", mark="refusal")
+        cause, _, rule = self._cause()
+        return Words(sentence, f"ignores {self.candidate}", f"{cause[0].upper()}{cause[1:]}.", rule, mark="refusal")
 
     def reason(self) -> str:
         """Return why the request was ignored, as a clause that ends with the section of the paper."""
-        return f"{self._cause()} (§6)"
+        cause, section, _ = self._cause()
+        return f"{cause} ({section})"
 
-    def _cause(self) -> str:
+    def _cause(self) -> tuple[str, str, str]:
+        """Return why the request was ignored, the section that says so, and the id of the rule."""
         if self.was_added_later:
-            return f"it was added later, and {self.candidate}'s log ends before that"
+            return f"it was added later, and {self.candidate}'s log ends before that", "not in the paper", ""
         if self.state.role is Role.LEADER:
-            return "it is the leader, and a majority still answers it"
+            return "it is the leader, and a majority still answers it", "§6", "S6.12"
         if self.state.leader_id is not None:
-            return f"it heard from leader {self.state.leader_id} less than an election timeout ago"
-        return "it has not been added to the cluster yet"
+            return f"it heard from leader {self.state.leader_id} less than an election timeout ago", "§6", "S6.12"
+        return "it has not been added to the cluster yet", "not in the paper", ""
 
 
 # §7
@@ -137,7 +139,7 @@ class SnapshotInstalled(Event):
     def words(self) -> Words:
         last = self.metadata.last_included_index
         sentence = f"installs a snapshot up to entry {last}"
-        why = "The leader has discarded the entries that this server lacks."
+        why = "The leader has discarded the next entry that it would send to this server."
         return Words(
             sentence,
             f"installs snapshot {range_text(1, last)}",
@@ -202,7 +204,8 @@ class TransferBegan(Event):
     target: str
 
     def words(self) -> Words:
-        sentence, why = f"hands leadership over to {self.target}", f"{self.target} may start an election at once."
+        sentence = f"hands leadership over to {self.target}"
+        why = f"{self.target} may start an election once it has the whole log."
         return Words(sentence, f"hands over to {self.target}", why, size=2, mark="election")
 
 

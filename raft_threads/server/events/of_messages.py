@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from raft_threads.messages import AppendEntries, AppendEntriesReply, Reply, Request
 from raft_threads.server.events.event import Event, Words
-from raft_threads.server.storage.interface import REJOIN
+from raft_threads.server.events.sentences import HOW_TO_REPLACE
 
 # In the `reason` of a failed request: the peer was running when we connected, and may only be slow (§5.6).
 TOO_LATE = "accepted our connection, but did not answer in time (timed out)"
@@ -86,9 +86,10 @@ class PeerLostEntries(Event):
     peer: str
 
     def words(self) -> Words:
+        cure = f"replace the server: {HOW_TO_REPLACE}"
         why = f"{self.peer} rejects AppendEntries for entries that it had already acknowledged."
         return Words(
-            f"finds that {self.peer} has lost entries from its disk: {REJOIN}", why=why, rule="F2.State.3", size=2
+            f"finds that {self.peer} has lost entries from its disk: {cure}", why=why, rule="F2.State.3", size=2
         )
 
 

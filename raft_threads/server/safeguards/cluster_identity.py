@@ -10,9 +10,9 @@ from typing import Any
 
 from raft_threads.configuration import Configuration, Member
 from raft_threads.log import Log
+from raft_threads.server.events.sentences import OPTIONS_OF_A_NEW_SERVER
 from raft_threads.server.storage.earlier_releases import cluster_id_in
 from raft_threads.server.storage.interface import (
-    OPTIONS_OF_A_NEW_SERVER,
     REJOIN,
     START_AS_FIRST_SERVER,
     ClusterIdentity,

@@ -11,16 +11,9 @@ from dataclasses import dataclass
 from typing import Callable, NamedTuple, Optional, Protocol
 
 from raft_threads.log import LogEntry, SnapshotMetadata
+from raft_threads.server.events.sentences import HOW_TO_REPLACE
 from raft_threads.state import Unsaved
 
-# What an operator can safely do. A server with an empty directory has forgotten its vote and its entries, and a server
-# that has missed the removal would still count it under its old id (Diss. §3.8). Without --join, an empty server takes
-# itself for one of a new cluster's first servers.
-OPTIONS_OF_A_NEW_SERVER = "an --id that the cluster has never used, --join and a new --data-dir"
-HOW_TO_REPLACE = (
-    f"stop it; use `members remove` if it is a member; start one with {OPTIONS_OF_A_NEW_SERVER}; use `members add`; "
-    "update the clients' lists"
-)
 REJOIN = f"replace the server: {HOW_TO_REPLACE}"
 RESTORE_OR_REJOIN = f"restore the directory as it was when the server last stopped, if it was intact then, or {REJOIN}"
 EMPTY_IF_NEW = f"use an empty --data-dir if this server is new; otherwise {RESTORE_OR_REJOIN}"

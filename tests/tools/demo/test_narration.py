@@ -140,7 +140,34 @@ def test_a_server_that_was_added_later_does_not_blame_a_leader_that_is_down(clus
     cluster.heal()
     cluster.time_out("n3")
     ignored = cluster.run_until_event(events.RequestVoteDisregarded, lambda event: event.server == "n4")
-    assert ignored.reason() == "it was added later, and n3's log ends before that (§6)"
+    assert ignored.reason() == "it was added later, and n3's log ends before that (not in the paper)"
+    assert ignored.words().rule == ""
+
+
+@pytest.mark.parametrize("leader, section, rule", [("n3", "(§6)", "S6.12"), (None, "(not in the paper)", "")])
+def test_only_a_server_that_hears_from_a_leader_cites_section_6_for_ignoring_a_candidate(leader, section, rule):
+    ignored = events.RequestVoteDisregarded("n1", 0.0, NOW._replace(leader_id=leader), "n2", 4)
+    assert ignored.reason().endswith(section)
+    assert ignored.words().rule == rule
+
+
+@pytest.mark.parametrize(
+    "snapshot_index, entries, has",
+    [
+        (0, (), "an empty log"),
+        (5, (), "a snapshot up to entry 5"),
+        (5, (LogEntry(6, 3),), "a snapshot up to entry 5 and 1 entry on disk"),
+    ],
+)
+def test_a_server_that_restarts_names_its_snapshot(snapshot_index, entries, has):
+    restarted = events.Restarted("n1", 0.0, NOW, entries, SnapshotMetadata(snapshot_index))
+    assert told(restarted) == [f"n1  starts as a follower in term 3, with {has}"]
+
+
+@pytest.mark.parametrize("commit_index, source", [(5, "A snapshot"), (6, "n2's AppendEntries")])
+def test_a_follower_learns_of_a_commit_from_a_snapshot_or_from_an_append_entries(commit_index, source):
+    state = NOW._replace(leader_id="n2", commit_index=commit_index, last_included_index=5)
+    assert events.CommitAdvanced("n1", 0.0, state, commit_index - 1).words().why.startswith(source)
 
 
 def test_of_messages_orders_and_chunks_are_told_and_heartbeats_are_not() -> None:

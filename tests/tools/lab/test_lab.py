@@ -114,6 +114,27 @@ def moments_in(slices: int, acts: Sequence[Any] = ACTS, end: int = END, **settin
 # A run
 
 
+@pytest.mark.parametrize(
+    "act, what, why",
+    [
+        (["put", "y", "2", "n1"], "A client asks n1: y=2", "Only the leader handles"),
+        (["put", "y", "2", "n1"], "The client gets its answer: y=2", "The leader has applied the command"),
+        (["get", "x", "n1"], "The client reads 1", "without writing to its log"),
+        (["get", "y", "n1"], "The client finds no such key", "without writing to its log"),
+        (["snapshot", "n4"], "A client asks n4: snapshot of n4", "Each server takes its own"),
+        (["snapshot", "n4"], "The client gets its answer: snapshot of n4", "The server reports"),
+        (["transfer", "n4", "n1"], "The client gets its answer: hand over to n4", "the leader is now n4"),
+        (["remove", "n4", "n1"], "The client gets its answer: remove n4", "C_new is committed"),
+        (["timeout", "n4"], "times out at your request", "As in a leadership transfer"),
+        (["cut-off", "n4"], "times out without hearing from a leader", "The timeout is random"),
+    ],
+)
+def test_the_caption_of_an_act_gives_the_reason_that_fits_it(engine, act, what, why):
+    told = play(engine, 1_500_000, [[400_000, "put", "x", "1", "n1"], [800_000, *act]])
+    reasons = [moment["why"] for moment in told if moment.get("what") == what and moment["t"] >= 800_000]
+    assert reasons and all(why in reason for reason in reasons)
+
+
 @pytest.mark.parametrize("slices", [pytest.param(60, marks=pytest.mark.repeats), 3000])
 def test_the_same_acts_give_the_same_moments_however_often_the_page_asks(slices: int) -> None:
     """To the byte: so a link shows the same run, and acting in the past keeps what was before."""

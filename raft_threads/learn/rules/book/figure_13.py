@@ -332,7 +332,7 @@ def a_transfer_takes_long(cluster: DirectedCluster) -> str:
     "F13.Followers.1",
     "§5.2, §7",
     "Restart the election timer for each chunk.",
-    why="A transfer can take longer than an election timeout, and the leader sends no heartbeats during it.",
+    why="A transfer can take longer than an election timeout, and the chunks serve as the leader's heartbeats.",
     function="raft_threads.election.restarts_election_timer",
     schedule=a_transfer_takes_long,
 )

@@ -94,8 +94,8 @@ def the_followers_crash(cluster: DirectedCluster) -> str:
     "§5.3, §5.5",
     "Each log entry contains a command and the term in which a leader received it. The first index is 1. The server "
     "saves new entries to disk before it acknowledges them.",
-    why="A leader commits an entry once a majority has acknowledged it, so those servers must still have it after a "
-    "crash.",
+    why="A leader commits an entry only after a majority has acknowledged it, so those servers must still have it "
+    "after a crash.",
     function="raft_threads.log.Log.is_saved",
     schedule=the_followers_crash,
     also_loses={PERSISTENCE: "before that, n2 and n3 have lost the entry that they had acknowledged"},

@@ -314,8 +314,8 @@ def a_removed_leader_commits(cluster: DirectedCluster) -> str:
     "S6.11",
     "§6, the second issue",
     "While a leader that is not in C_new is committing C_new, it does not count itself toward majorities.",
-    why="The next leader is elected by servers of C_new alone, so a copy on the departing leader does not protect an "
-    "entry.",
+    why="The next leader may be elected by servers of C_new alone, so a copy on the departing leader does not protect "
+    "an entry.",
     function="raft_threads.configuration.Configuration.reached_by_majority",
     replaces="raft_threads.replication.index_stored_on_majority",
     schedule=a_removed_leader_commits,

@@ -123,8 +123,8 @@ STOPS = (
         "F2.AllServers.1",
         "test_committed_entries_are_applied_in_log_order_and_each_once",
         "state.last_applied; state.commit_index; max_entries",
-        "Entries 3 and 4 are not applied yet, but only entry 3 is returned. Entry 4 is not committed, so a later "
-        "leader could still replace it.",
+        "Entries 3 and 4 are not applied yet, but only entry 3 is returned. The follower doesn't know whether entry 4 "
+        "is committed. If it isn't, a later leader might replace it.",
         when="state.last_applied == 2",
     ),
     Stop(
