@@ -22,8 +22,7 @@ from raft_threads.state import IncomingSnapshot, Role, State
 def snapshot_is_due(state: State, threshold: Optional[int]) -> bool:
     """Return whether the log has reached `threshold` bytes, and a snapshot would discard most entries (§7).
 
-    It would if we have applied more than half of the entries in the log. If `threshold` is None, no snapshot is ever
-    due.
+    If `threshold` is None, no snapshot is ever due.
     """
     return (
         threshold is not None
@@ -35,12 +34,9 @@ def snapshot_is_due(state: State, threshold: Optional[int]) -> bool:
 def has_too_many_entries(state: State, limit: Optional[int], snapshot_bytes: int) -> bool:
     """Return whether a snapshot is due because the log has `limit` entries, however small they are.
 
-    This is not in the paper. Python's garbage collector stops all threads while it examines every entry, and for a
-    long log that takes longer than an election timeout. But writing a large state again and again to discard a small
-    log would cost more, so the log must also have a quarter of the last snapshot's size (compare Diss. §5.1.2).
-
-    As in `snapshot_is_due`, the snapshot must discard most entries. If `limit` is None, the number of entries never
-    makes a snapshot due.
+    This is not in the paper. Python's garbage collector stops all threads while it examines every entry, and for a long
+    log that takes longer than an election timeout. But writing a large state again and again to discard a small log
+    would cost more, so the log must also have a quarter of the last snapshot's size (compare Diss. §5.1.2).
     """
     entries = state.log.last_index - state.log.start.last_included_index
     return limit is not None and entries >= limit and snapshot_is_due(state, snapshot_bytes // 4)
@@ -97,11 +93,7 @@ def install_snapshot_request(
 def handle_install_snapshot_reply(
     state: State, peer: str, request: InstallSnapshot, reply: InstallSnapshotReply
 ) -> None:
-    """Update next_index and match_index for `peer` if it now has the snapshot: the next entry comes after it (§7).
-
-    It has the snapshot if `bytes_stored` is None. As with AppendEntries, use the reply only if it
-    `answers_our_leadership`, and decrease no index.
-    """
+    """Update next_index and match_index for `peer` if it now has the snapshot: the next entry comes after it (§7)."""
     election.adopt_newer_term(state, reply.term)
     if replication.answers_our_leadership(state, request, reply) and reply.bytes_stored is None:
         replication.record_match(state, peer, request.last_included_index)
@@ -114,12 +106,8 @@ def handle_install_snapshot_reply(
 def handle_install_snapshot(state: State, request: InstallSnapshot) -> InstallSnapshotReply:
     """Answer a leader that sends a snapshot: rule 1, and the offset that we want next (Fig. 13).
 
-    Treat the term and the leader as for an AppendEntries. Reply with None as `bytes_stored` if the snapshot
-    `is_known_already`, but with 0 to a stale term, because None says that we have the snapshot. Otherwise call
-    `begin_receiving` if the request `begins_a_new_snapshot`, and reply with the bytes that we have of it so far.
-
-    Those don't include this chunk: if it is the one that we want, the server stores it afterwards (rules 2 to 4). After
-    the last chunk it calls `install_snapshot`.
+    If the request has the chunk that we want, the server stores it afterwards (rules 2 to 4). After the last chunk it
+    calls `install_snapshot`.
     """
     election.adopt_newer_term(state, request.term)
     if election.is_stale(state, request.term):
@@ -216,7 +204,7 @@ def stop_receiving(state: State, request: InstallSnapshot) -> None:
 def was_abandoned(state: State) -> bool:
     """Return whether a newer term has begun, so that the leader won't send the rest of its snapshot.
 
-    Return False if no snapshot is arriving. One that we are installing is not abandoned either, because it is complete.
+    One that we are installing is not abandoned, because it is complete.
     """
     incoming = state.incoming
     return incoming is not None and not incoming.installing and election.is_stale(state, incoming.term)

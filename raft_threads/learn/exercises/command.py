@@ -102,7 +102,7 @@ def begin(name: str, directory: Path) -> None:
     functions = functions_in(path.read_text(encoding="utf-8"))
     print(f"{directory} is a copy of the project. In it, write:")
     print("\n".join(f"   {name}, {path}:{functions[name].lineno}" for name in exercise.functions))
-    print(f"Read {exercise.sections} and the docstrings. Then run the tests, as often as you like:")
+    print(f"Read {exercise.sections}, the docstrings and their comments. Then run the tests, as often as you like:")
     print(f"   {hint('exercise', CHECK, directory)}")
 
 

@@ -12,6 +12,7 @@ from raft_threads.learn.lab.catalogue import PROPERTIES
 from raft_threads.learn.rules import RULES, rules_asked_with
 from raft_threads.learn.rules.find_code_and_tests import marked_tests, place_of
 from raft_threads.learn.rules.optional_parts import optional_parts_for
+from raft_threads.learn.rules.required_parts import what_is_required
 
 
 def card_of(rule_id: str, cut: tuple[str, ...] = ()) -> dict[str, Any]:
@@ -29,9 +30,9 @@ def card_of(rule_id: str, cut: tuple[str, ...] = ()) -> dict[str, Any]:
             lines = place.text.splitlines()
             del lines[function.body[0].lineno - 1 : function.body[0].end_lineno]
             card["code"] = "\n".join(lines)
-        card.update(
-            uses=sorted(set(uses_of(function))), hint=" ".join([*docstring.split(), *_what_is_optional(rule_id)])
-        )
+        _, _, name = rule.function.split(".", 2)
+        hint = [*docstring.split(), *what_is_required(name), *_what_is_optional(rule_id)]
+        card.update(uses=sorted(set(uses_of(function))), hint=" ".join(hint))
     return card
 
 

@@ -67,3 +67,9 @@ def test_a_follower_that_keeps_old_answers_but_numbers_its_read_rounds_anew_is_r
     run_only_stage(2, monkeypatch)
     passed, said = checked_with("election", "state.reads.answered = {}", "state.reads.newest = 0")
     assert not passed and "the read may be stale" in " ".join(said.split()), said
+
+
+def test_a_red_report_that_quotes_a_docstring_also_says_what_is_required():
+    passed, said = checked_with("election", "state.voted_for = None", "pass")
+    _, _, quoted = said.partition("Yours must do this:")
+    assert not passed and "Required: In the new term, we have not voted" in quoted, said

@@ -15,6 +15,7 @@ from raft_threads.learn.exercises.rule_or_module.stub_comments import with_comme
 from raft_threads.learn.rules import RULES
 from raft_threads.learn.rules.find_code_and_tests import sentence_of
 from raft_threads.learn.rules.optional_parts import OPTIONAL_PARTS
+from raft_threads.learn.rules.required_parts import REQUIRED_PARTS
 
 EXERCISES = all_exercises()
 # Right answers of a reader who knows neither our optimizations, nor anything that comes after the rule's figure.
@@ -156,6 +157,8 @@ def test_the_comment_is_derived_from_our_code(name, line):
         ("F2.AllServers.2", "adopt_newer_term", "`become_follower`"),
         ("election", "become_follower", "`votes`, next_index and match_index"),
         ("F2.State.6", "become_leader", "`votes`"),
+        ("F2.State.6", "become_leader", "Required: Call `append_no_op`"),
+        ("S7.7", "KeyValueStore.capture", "Required: Use `store_format.format_record`"),
         ("F2.Leaders.3", "append_entries_request", "`entry.line`"),
         ("replication", "entries_to_send", "`entry.line`"),
         ("F13.4", "record_chunk", "leave `bytes_stored`"),
@@ -164,9 +167,17 @@ def test_the_comment_is_derived_from_our_code(name, line):
         ("membership", "waits_to_be_added", "configuration is blank"),
     ],
 )
-def test_a_docstring_states_what_the_tests_demand_and_the_paper_does_not(name, function, demand):
-    docstring = ast.get_docstring(functions_in(stubs_of(name))[function])
-    assert demand in " ".join(docstring.split())
+def test_a_stub_states_what_the_tests_demand_and_the_paper_does_not(name, function, demand):
+    stubs = stubs_of(name)
+    stub = ast.get_source_segment(stubs, functions_in(stubs)[function])
+    demands, _, _ = stub.partition("# Ours")
+    assert demand in " ".join(demands.replace("#", "").split())
+
+
+def test_each_required_part_names_one_function_of_the_exercises():
+    functions = {(exercise.module, name) for exercise in EXERCISES.values() for name in exercise.functions}
+    names = [name for _, name in functions]
+    assert [name for name in REQUIRED_PARTS if names.count(name) != 1] == []
 
 
 @pytest.mark.parametrize("name", EXERCISES)

@@ -204,6 +204,11 @@ def test_a_hint_calls_optional_what_is_not_checked(rule: str, says: str) -> None
     assert says in card_of(rule)["hint"]
 
 
+@pytest.mark.parametrize(("rule", "says"), [("F2.State.6", "Call `append_no_op`"), ("S7.7", "Use `store_format")])
+def test_a_hint_says_what_a_stub_calls_required(rule, says):
+    assert f"Required: {says}" in card_of(rule)["hint"]
+
+
 def test_a_cluster_without_a_rule_leaves_it_to_the_others(monkeypatch: pytest.MonkeyPatch) -> None:
     """They take turns in one Python, and the first may end last."""
     worlds, rule = Worlds(), election.is_stale

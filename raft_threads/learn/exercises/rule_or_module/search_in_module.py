@@ -19,6 +19,7 @@ from raft_threads.learn.exercises.rule_or_module.pytest_plugin import (
     function_in,
 )
 from raft_threads.learn.exercises.rule_or_module.scratch_copy import exercise_in
+from raft_threads.learn.exercises.rule_or_module.stub_comments import required_lines
 from raft_threads.learn.exercises.section_5.check_stages import accusation, told
 from raft_threads.learn.exercises.section_5.schedules import SCHEDULES
 from raft_threads.learn.exercises.section_5.search import first_trouble, function_to_blame
@@ -44,7 +45,7 @@ def _story(exercise: Exercise, functions: WrittenFunctions, directory: Path) -> 
     blamed = function_to_blame(functions.use, functions.written, *found)
     path, module = directory / exercise.path, import_module(f"raft_threads.{exercise.module}")
     line = functions_of(path)[blamed].lineno if blamed else 0
-    says = docstring_of(function_in(module, blamed)) if blamed else ""
+    says = "\n".join([docstring_of(function_in(module, blamed)), *required_lines(blamed)]) if blamed else ""
     return ["", *story, "", *accusation(blamed, f"{path}:{line}", says)]
 
 

@@ -1,4 +1,4 @@
-"""Tells in each stub what is optional, which fields our function sets, and which of our functions it calls.
+"""Tells in each stub what is required or optional, which fields our function sets, and which functions it calls.
 
 The paper can't tell that, because our servers have more state than Fig. 2, such as the votes of a candidate.
 """
@@ -13,15 +13,11 @@ from functools import lru_cache
 
 from raft_threads.learn.exercises.exercise import PROJECT, functions_in
 from raft_threads.learn.rules.optional_parts import OptionalPart
+from raft_threads.learn.rules.required_parts import what_is_required
 
 _WIDTH = 100
 # The methods with which our rules change a dictionary or a set.
 _CHANGING_METHODS = ("add", "pop", "setdefault")
-# What a function must know of our servers, if neither the paper nor its docstring says it.
-_NOTES = dict.fromkeys(
-    ("advance_commit_index", "index_stored_on_majority"),
-    "The leader counts itself only for what its own disk stores: state.match_index[state.id] (Diss. §10.2.1).",
-)
 
 
 def with_comments(stubs: str, solution: str, names: Collection[str], optional: Sequence[OptionalPart] = ()) -> str:
@@ -32,13 +28,18 @@ def with_comments(stubs: str, solution: str, names: Collection[str], optional: S
         if name in names:
             statement = stub.body[-1]
             parts = [part.says for part in optional if name in part.functions]
-            lines.insert(statement.lineno - 1, _comment_on(ours[name], parts, " " * statement.col_offset))
+            lines.insert(statement.lineno - 1, _comment_on(name, ours[name], parts, " " * statement.col_offset))
     return "".join(lines)
 
 
-def _comment_on(function: ast.FunctionDef, optional: Sequence[str], indent: str) -> str:
+def required_lines(name: str) -> list[str]:
+    """Return the lines that say what the function `name` must do beyond its docstring."""
+    return [line for note in what_is_required(name) for line in textwrap.wrap(note, _WIDTH, subsequent_indent="    ")]
+
+
+def _comment_on(name: str, function: ast.FunctionDef, optional: Sequence[str], indent: str) -> str:
     """Return the lines of the comment. The names are in alphabetical order, which leaves the steps to the learner."""
-    lines = [_NOTES[function.name]] if function.name in _NOTES else []
+    lines = required_lines(name)
     lines += [f"Optional: {says}" for says in optional]
     for verb, names in (("sets", set(_fields_set_by(function))), ("calls", set(_functions_called_by(function)))):
         if names:
