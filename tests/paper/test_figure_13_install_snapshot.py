@@ -274,6 +274,18 @@ def test_a_state_machine_that_was_reset_has_applied_the_snapshot():
 
 
 @pytest.mark.rule("F13.8")
+def test_a_snapshot_that_arrives_during_a_reset_needs_another_reset():
+    """F13.8: While the state machine loaded a snapshot up to entry 5, one up to entry 8 has replaced the log."""
+    n2, loaded = server(after=(8, 2), id="n2"), snapshot_up_to(5, 2)
+    n2.last_applied = 0
+
+    compaction.record_reset(n2, loaded)
+
+    assert n2.last_applied == 5, "the state machine still lacks entries 6 to 8"
+    assert compaction.must_reset_state_machine(n2)
+
+
+@pytest.mark.rule("F13.8")
 def test_the_snapshots_configuration_is_loaded():
     """F13.8: The server uses the snapshot's configuration."""
     n4 = State("n4", current_term=3)

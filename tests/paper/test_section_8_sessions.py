@@ -23,6 +23,16 @@ A_SIXTEENTH = bytes(MOST_BYTES // 16)
 OPEN_SESSION, WITHOUT_SESSION = LogEntry(9, 1, REGISTER), LogEntry(9, 1, COMMAND, ADD_ONE)
 
 
+class SilentCounter:
+    """A state machine that counts its commands, and gives empty answers."""
+
+    count = 0
+
+    def apply(self, command):
+        self.count += 1
+        return b""
+
+
 def clients_in(sessions):
     """Return the ids of the open sessions, the least recently used first, as a snapshot tells."""
     return [int(record.split()[1]) for record in sessions.capture() if record.startswith(b"session ")]
@@ -55,6 +65,19 @@ def test_a_command_that_is_sent_again_gets_the_first_answer_and_is_not_executed_
 
     assert first == again == ONE
     assert store.items == {"counter": "1"}
+
+
+@pytest.mark.rule("S8.5")
+def test_a_command_whose_answer_is_empty_is_not_executed_again():
+    """S8.5: A state machine may answer with no bytes at all. The session remembers that answer like any other."""
+    machine, request = SilentCounter(), session_entry(client=1, sequence=1)
+    sessions = sessions_of(machine, 1)
+
+    first = sessions.apply(request)
+    again = sessions.apply(request)
+
+    assert machine.count == 1, "an empty answer is an answer, so the command must not run twice"
+    assert first == again == b""
 
 
 @pytest.mark.rule("S8.5")

@@ -76,8 +76,12 @@ def draw(states: Iterable[State], titles: Sequence[str] = ()) -> list[str]:
     """
     rows = []
     for position, state in enumerate(states):
-        entries = entries_of(terms_of(state.log))
+        entries = [LogEntry(entry.index, entry.term) for entry in state.log.all_entries()]
+        snapshot_index = state.log.start.last_included_index
         title = f"{state.id} {state.role.value}, term {state.current_term}"
         note = f"commit_index {state.commit_index}"
-        rows.append(Row(titles[position], entries) if titles else Row(title, entries, state.commit_index, note=note))
+        if titles:
+            rows.append(Row(titles[position], entries, snapshot_index=snapshot_index))
+        else:
+            rows.append(Row(title, entries, state.commit_index, snapshot_index, note))
     return draw_rows(rows)

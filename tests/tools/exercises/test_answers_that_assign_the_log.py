@@ -12,6 +12,8 @@ from raft_threads.learn.exercises.section_5.learner_api import Server
 from raft_threads.learn.exercises.section_5.raft_file import SOLUTION, RaftFile
 from raft_threads.learn.exercises.section_5.search import first_trouble
 from raft_threads.learn.simulation.cluster import SimulatedCluster
+from raft_threads.learn.simulation.disk import DiskBehaviour
+from raft_threads.learn.simulation.policies import MILLISECOND
 from raft_threads.state_machine import put_command
 
 SOLVED = SOLUTION.read_text(encoding="utf-8")
@@ -22,6 +24,11 @@ EDITS = {
     "only after a conflict": ("del me.log[entry.index :]", ASSIGN_THE_REST),
     "one entry at a time": (APPEND, "            me.log = [*me.log, entry]"),
     "the same entries again": (APPEND, f"{APPEND}; me.log = list(me.log)"),
+    "an empty log first": (APPEND, f"{APPEND}; kept = list(me.log); me.log = []; me.log = kept"),
+    "all after prev_log_index": (
+        APPEND,
+        "            del me.log[request.prev_log_index + 1 :]; me.log.extend(request.entries)",
+    ),
 }
 
 
@@ -55,6 +62,25 @@ def test_an_acknowledged_write_that_replaced_a_conflict_survives_a_restart(tmp_p
         cluster.restart("n1")
 
         assert cluster.log_of("n1") == cluster.log_of("n2")
+
+
+@pytest.mark.parametrize("assigns", EDITS)
+def test_a_crash_during_a_write_loses_no_entry_that_the_answer_has_only_put_back(tmp_path, assigns):
+    with bridge_to(tmp_path, *EDITS[assigns]).in_place(), SimulatedCluster() as cluster:
+        cluster.elect("n1")
+        cluster.wait_until_applied_everywhere()
+        cluster.cut_one_way([("n2", "n1")])  # without a reply, n1 sends entry 2 again, together with entry 3
+        cluster.put("x", "committed", "n1")
+        disk = cluster.disks["n2"]
+        cluster.run_until(lambda: len(disk.entries()) == 2, "n2 has saved entry 2")
+        saved = disk.entries()
+        disk.behaviour = DiskBehaviour(MILLISECOND, MILLISECOND)
+        cluster.propose(put_command("y", "new"), "n1")
+        cluster.run_until(lambda: b'"new"' in disk.files["log"].contents, "n2 writes entry 3, after any truncation")
+
+        cluster.crash("n2", bytes_written=0)
+
+        assert disk.entries() == saved
 
 
 @pytest.mark.parametrize("terms, unsaved", [((1, 1, 1, 1), [3, 4]), ((1, 2, 2), [2, 3]), ((2,), [1]), ((1,), [])])
@@ -96,3 +122,9 @@ def test_an_assignment_into_the_log_says_what_to_write_instead(index, advice):
     me = Server(server(1))
     with pytest.raises(TypeError, match=re.escape(f"del me.log[index:], then {advice}")):
         me.log[index] = me.log[index]
+
+
+@pytest.mark.parametrize("written", ["[:0]", "[:-1]", "[0:]", "[-2:2]", "[::-1]"])
+def test_a_slice_that_a_log_does_not_have_is_shown_as_it_was_written(written):
+    with pytest.raises(IndexError, match=re.escape(f"there is no log{written}: ")):
+        eval(f"me.log{written}", {"me": Server(server(1, 1))})

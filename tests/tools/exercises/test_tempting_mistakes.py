@@ -5,6 +5,8 @@ import re
 import sys
 
 import pytest
+from drawing import server
+from lessons import picture_of
 from scratch_copies import EXERCISES, WHOLE_CHECK, checked, copy_for
 
 from raft_threads.learn.exercises.exercise import PROJECT, read_source
@@ -78,6 +80,13 @@ MISTAKES = {
         "position_of(state.log.last_index)",
         "assert SnapshotMetadata(last_included_index=7) == SnapshotMetadata(last_included_index=5)",
     ),
+    "a reset to the newest snapshot": (
+        "compaction",
+        "state.last_applied = metadata.",
+        "state.last_applied = state.log.start.",
+        "lacks entries 6 to 8",
+    ),
+    "an empty answer is none": ("sessions", "if reply is None and", "if not reply and", "must not run twice"),
     "read before the no-op": (
         "S8.6",
         "state.log.term_at(state.commit_index) == state.current_term",
@@ -158,3 +167,9 @@ def test_a_violated_property_is_told_in_a_whole_sentence(tmp_path, monkeypatch):
 )
 def test_of_two_records_only_the_fields_that_differ_are_shown(left, right, shown):
     assert differences(left, right) == shown
+
+
+def test_the_picture_of_a_failed_test_numbers_the_entries_after_a_snapshot():
+    indexes, boxes, *_ = picture_of([server(3, 3, after=(4, 2))])
+    assert indexes.split() == ["index", "1", "2", "3", "4", "5", "6"]
+    assert "[=] [=] [=] [=] (3) (3)" in boxes

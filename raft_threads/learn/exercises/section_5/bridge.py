@@ -157,7 +157,9 @@ class Bridge:
             self.call("hear_leader", state)
             if state.role is not Role.LEADER:
                 state.leader_id = request.leader_id
+        saved = state.log.entries_between(state.log.first_index, state.log.saved_index)
         success = self.decide("append_entries", state, request)
+        _keep_saved(state.log, saved)
         if success and request.term < state.current_term:
             wrong = f"accepts a request of term {request.term}, but {state.id} is in term {state.current_term}"
             self.functions.refuse("append_entries", wrong)
@@ -256,6 +258,18 @@ class Bridge:
         saved = self.functions.run("to_save", Server(State(**fields)))
         self.functions.must_return(dict, "to_save", saved)
         return saved
+
+
+def _keep_saved(log: Log, saved: list[LogEntry]) -> None:
+    """Count the entries in `saved` as saved again, if a function has only deleted them and put them back.
+
+    To write them again, the server would first truncate its file, and a crash at that moment would lose them.
+    """
+    still_saved = log.saved_index - log.start.last_included_index
+    for before, now in zip(saved[still_saved:], log.unsaved_entries()):
+        if before.line != now.line:
+            break
+        log.saved_index = now.index
 
 
 def with_another_entry(log: Log, index: int) -> Log:

@@ -117,8 +117,14 @@ class Log:
         first = 1 if wanted.start is None else wanted.start
         end = self.last_index + 1 if wanted.stop is None else min(wanted.stop, self.last_index + 1)
         if first < 1 or end < 1 or wanted.step is not None:
-            raise IndexError(f"there is no log[{first}:]: the first index of a log is 1")
+            why = "the first index of a log is 1" if wanted.step is None else "a slice of a log has no step"
+            raise IndexError(f"there is no log[{_as_written(wanted)}]: {why}")
         return first, end
+
+
+def _as_written(wanted: slice) -> str:
+    parts = ["" if part is None else str(part) for part in (wanted.start, wanted.stop, wanted.step)]
+    return ":".join(parts).removesuffix(":")
 
 
 def needs_an_entry(what: str, given: object) -> str:
