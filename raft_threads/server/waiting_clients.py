@@ -173,6 +173,13 @@ class WaitingCallers:
 # Beyond §5: callers that would otherwise never get an answer
 
 
+# `members list` can't tell whether a change is complete, because it shows C_new before that is committed.
+KEEP_OLD_SERVERS = (
+    "keep the old servers running until `members set` with the new list, also as --cluster, succeeds, or the current "
+    "leader says that the cluster already has these servers"
+)
+
+
 def answer_operator(waiting: WaitingCallers, state: State, was_catching_up: bool) -> None:
     """Tell the operator if the membership change is complete, or if this server can no longer complete it (§6)."""
     lost = "this server lost its leadership before the membership change was complete"
@@ -182,7 +189,7 @@ def answer_operator(waiting: WaitingCallers, state: State, was_catching_up: bool
     elif was_catching_up:
         waiting.end_change(NotExecuted(f"{lost}; it never began"))
     else:  # we have appended C_old,new. Even if our log no longer has it, other logs may (Fig. 8)
-        waiting.end_change(OutcomeUnknown(lost))
+        waiting.end_change(OutcomeUnknown(f"{lost}; {KEEP_OLD_SERVERS}"))
 
 
 def end_futile_waits(waiting: WaitingCallers, state: State) -> None:

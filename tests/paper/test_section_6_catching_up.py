@@ -246,7 +246,7 @@ def test_a_new_server_does_not_count_a_leader_with_a_stale_term_as_the_first():
 
 
 @pytest.mark.parametrize("last_term, last_index, lacks", [(2, 9, True), (3, 6, True), (3, 7, False), (4, 1, False)])
-def test_a_new_server_votes_only_for_logs_that_reach_its_first_leaders_commit_index(last_term, last_index, lacks):
+def test_a_new_server_votes_only_for_logs_as_up_to_date_as_joined_at(last_term, last_index, lacks):
     """Ours, not the paper's: the server has forgotten what it acknowledged with its old disk."""
     n4, request = server(id="n4", servers=()), RequestVote(9, "n2", last_index, last_term)
     n4.joined_at = (3, 7)
@@ -256,7 +256,7 @@ def test_a_new_server_votes_only_for_logs_that_reach_its_first_leaders_commit_in
     assert disregards == lacks
 
 
-def test_a_new_server_starts_no_election_until_its_log_reaches_its_first_leaders_commit_index():
+def test_a_new_server_starts_no_election_until_its_log_is_as_up_to_date_as_joined_at():
     """Ours, not the paper's: n1 was the only server once, and its log ends at that time."""
     n1 = server(servers=())
     n1.joined_at = (2, 2)

@@ -27,7 +27,7 @@ from raft_threads.server.system.runtime import Runtime
 
 pytestmark = pytest.mark.usefixtures("patient_clients")
 Serve = Callable[[str, dict[str, Address]], KeyValueServer]
-ADVICE = f"; {ONE_CLUSTER_ADVICE}"
+ADVICE = f"; {re.escape(ONE_CLUSTER_ADVICE)}"
 
 
 @pytest.fixture(name="serve")

@@ -287,7 +287,7 @@ def test_a_client_that_outlives_a_wiped_cluster_says_to_make_a_new_client(tmp_pa
             for address in cluster.values():
                 with pytest.raises(CannotConnect, match="make a new client") as raised:
                     client._one_cluster.connect(address, PATIENCE)
-                assert "only if all servers were wiped, and otherwise replace" in str(raised.value)
+                assert "only if all servers were wiped, and otherwise" in str(raised.value)
             with pytest.raises(NotExecuted, match="make a new client"):
                 client.execute(b"count")
 

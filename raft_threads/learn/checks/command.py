@@ -96,8 +96,8 @@ def check_file(arguments: argparse.Namespace) -> int:
     if history.time_goes_back_at is not None:
         print(
             f"Note: the time goes backward at {history.unit} {history.time_goes_back_at}, but only the order of the "
-            f"{history.unit}s counts. If you have joined several clients' files, sort the {history.unit}s by time, "
-            "but only if all times come from one clock."
+            f"{history.unit}s counts. If you have joined several clients' files, sort the {history.unit}s by time. "
+            "All times must come from one clock, or the verdict may be wrong."
         )
     for key in verdict.undecided:
         print(f"{name_of(key)}: undecided after {arguments.timeout:g} s; try a longer --timeout")

@@ -139,7 +139,7 @@ class SnapshotInstalled(Event):
     def words(self) -> Words:
         last = self.metadata.last_included_index
         sentence = f"installs a snapshot up to entry {last}"
-        why = "The leader has discarded the next entry that it would send to this server."
+        why = "The leader has discarded the next entry that it would have sent."
         return Words(
             sentence,
             f"installs snapshot {range_text(1, last)}",

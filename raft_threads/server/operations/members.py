@@ -13,18 +13,13 @@ from raft_threads.server.network.client_messages import NotExecuted, OutcomeUnkn
 from raft_threads.server.network.transport import REFUSED_US
 from raft_threads.server.operations.majority_check import MajorityCheck, Probe
 from raft_threads.server.operations.member_lists import CHANGE_UNDER_WAY
-from raft_threads.server.waiting_clients import WakeUp
+from raft_threads.server.waiting_clients import KEEP_OLD_SERVERS, WakeUp
 from raft_threads.state import Role, State
 
 # After how many seconds to give up a membership change if a new server refuses us (§6). A silent one may be starting.
 PATIENCE_WITH_LEARNERS = 5.0
 # How often to check whether the operator still waits for a membership change (seconds).
 CHECK_CLIENT_EVERY = 0.2
-# `members list` can't tell whether a change is complete, because it shows C_new before that is committed.
-KEEP_OLD_SERVERS = (
-    "keep the old servers running until `members set` with the new list succeeds, or says that the cluster already has "
-    "these servers"
-)
 
 
 def change_members(

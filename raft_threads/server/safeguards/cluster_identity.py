@@ -51,15 +51,15 @@ def refuse_other_servers(server: str, identity: ClusterIdentity, log: Log, given
     elif ours == (server,) and not theirs:
         # The first start may have lacked --join. Then dropping it again would leave two clusters.
         advice = (
-            f"it started its own cluster; to join another one, start it with {OPTIONS_OF_A_NEW_SERVER}. Or, to keep "
-            f"its own cluster, start it with only {server} in --cluster, and don't use --join"
+            f"it started its own cluster; to join another one, {REJOIN}. Or, to keep its own cluster, start it "
+            f"with only {server} in --cluster, and don't use --join"
         )
     elif ours == (server,):
         # The first list may have been too short. Then the other servers have a cluster without this one.
         advice = (
-            f"it started its own cluster; start it with only {server} in --cluster, and {_ADD_SERVERS}. Or, if you "
-            "need nothing in the directory, and the server has never run as a member of the listed cluster, empty the "
-            f"directory and start the server again. If it has run as one, {REJOIN}"
+            f"it started its own cluster; to keep that, start it with only {server} in --cluster, and {_ADD_SERVERS}. "
+            "Or, if you need nothing in the directory, and the server has never run as a member of the listed cluster, "
+            f"empty the directory and start the server again. If it has run as one, {REJOIN}"
         )
     elif not theirs.issuperset(ours):
         advice = f"it belongs to the cluster of {', '.join(ours)}; name them all in --cluster, and don't use --join"

@@ -147,5 +147,5 @@ def test_timeout_says_why_a_removed_leader_starts_no_election(said_to):
 def test_a_removal_that_cannot_be_committed_says_why_and_ends_after_a_restart(said_to):
     said = said_to("timeout 1\ncrash 2\nremove 3\nrestart 2\nmembers\n")
     assert "needs a majority of C_new = n1 n2, but n1 can't reach n2" in said
-    assert "members list" not in said
+    assert "members set" not in said
     assert re.search(r"00:00:0\d n1 uses C_new", said)

@@ -208,8 +208,8 @@ def skip_the_consistency_check(log: Log, prev_log_index: int, prev_log_term: int
     "F2.AppendEntries.3",
     "§5.3",
     "If an existing entry conflicts with a new one (same index, different term), delete it and all that follow it.",
-    why="The existing entry comes from an earlier leader. No commit relies on this copy, because the current leader "
-    "has every entry that was committed in an earlier term.",
+    why="The existing entry comes from an earlier leader. No commit relies on this copy: the current leader has every "
+    "entry that was committed in an earlier term, and no later leader has counted the copy.",
     function="raft_threads.replication.delete_conflicting_entries",
     schedule=a_third_leader_continues,
     also_loses={STATE_MACHINE_SAFETY: "n1 then applies its own entry 2, and not the committed one"},

@@ -162,10 +162,6 @@ def disregarding_reply(state: State) -> RequestVoteReply:
 
 
 # Joining with an empty disk. The paper has no such rules: its servers never lose their disks.
-#
-# An operator may add a server again under its old id, with an empty disk. Old configurations still count its vote, but
-# it has forgotten what it acknowledged. If it voted like any other server, committed entries could be lost. So it notes
-# what was committed when it joined. It votes only for logs that have all of that (`ends_before_we_joined`).
 
 
 def waits_to_be_added(state: State) -> bool:

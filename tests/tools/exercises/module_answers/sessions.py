@@ -133,8 +133,6 @@ class Sessions:
     def query(self, query: bytes) -> bytes:
         return self._machine.query(query)
 
-    # Snapshots (§7) contain the sessions: otherwise a restarted server might execute a command again (Diss. §6.3).
-
     def capture(self) -> Iterator[bytes]:
         sessions = list(self._table.items())
         records = self._machine.capture()
