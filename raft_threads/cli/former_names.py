@@ -225,6 +225,7 @@ FORMER_CONTENTS = {
     "garbage.spare_what_lives_long": "server.system.garbage.freeze_survivors",
     "learn.clusters.cluster.NoLeaderLeft": "learn.clusters.leader_search.NoLeaderLeft",
     "learn.clusters.local_cluster.find_leader": "learn.clusters.leader_search.find_leader",
+    "learn.demo.later_scenes.lose_the_disk": "cli.former_names.lose_the_disk",
     "learn.exercises.rule_or_module.run_tests.INSTALL": "learn.rules.find_pytest.INSTALL",
     "learn.exercises.rule_or_module.run_tests.failures_in": "cli.former_names.failures_in",
     "learn.simulation.cluster.accepted": "learn.clusters.cluster.accepted",
@@ -240,6 +241,7 @@ FORMER_CONTENTS = {
     "replication.has_lost_entries": "server.safeguards.impossible_messages.has_lost_entries",
     "replication.record_own_match": "replication.record_own_disk",
     "replication.refuse_the_impossible": "server.handlers.refuse_the_impossible",
+    "server.storage.durable_files.RESTORE_OR_REJOIN": "server.storage.interface.RESTORE_OR_REJOIN",
     "server.KeyValueServer": "server.process.raft_server.KeyValueServer",
     "learn.simulation.one_file.explain.FIELDS": "learn.simulation.one_file.collisions.FIELDS",
     "learn.simulation.one_file.explain.has_started_over": "learn.simulation.one_file.collisions.has_started_over",
@@ -413,6 +415,18 @@ def failures_in(lines: Sequence[str]) -> dict[str, str]:
     sources = dict(re.findall(r"^\S+:\d+: in (test_\w+)\n +(.*\n)", "\n".join(lines), re.MULTILINE))
     found = (re.match(r"(?:FAILED|ERROR) ([^ \[]+)(?:\[.*?\])?(?: - (.*))?$", line) for line in lines)
     return {match[1]: sources.get(match[1].rpartition("::")[2], "") + (match[2] or "") for match in found if match}
+
+
+def lose_the_disk(show: Any, cluster: Any, server: str) -> None:
+    """Play the scene in which `server` loses its disk, and is added again under its old id."""
+    warning = "It keeps its id, which is unsafe if any server has missed the removal (Diss. §3.8)."
+    show.stage.scene(f"{server} is removed, loses its disk, and is added again", "§6, §7", warning)
+    cluster.remove(server)
+    cluster.crash(server)
+    cluster.wipe(server)
+    cluster.take_snapshot(cluster.wait_for_leader())
+    cluster.restart(server)
+    _resolve("learn.demo.later_scenes:receive_snapshot")(show, cluster, server, lambda: cluster.add(server))
 
 
 def run_parsed(argv: list[str], program: str) -> int:

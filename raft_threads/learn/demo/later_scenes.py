@@ -158,7 +158,7 @@ def snapshot(show: Show) -> None:
             "So the leader sends its snapshot instead, in chunks, and then the entries that follow it.",
         )
         receive_snapshot(show, cluster, down, lambda: cluster.restart(down))
-        lose_the_disk(show, cluster, down)
+        _replace_a_server(show, cluster, down)
     show.check_everything(cluster)
 
 
@@ -168,9 +168,9 @@ def write_much(cluster: Cluster) -> None:
         cluster.put(f"k{number % KEYS}", f"{number} " + "." * VALUE_CHARACTERS)
 
 
-def lose_the_disk(show: Show, cluster: Cluster, server: str) -> None:
+def _replace_a_server(show: Show, cluster: Cluster, server: str) -> None:
     """Replace a server that loses its disk by one with a new id (Diss. §3.8)."""
-    new = f"n{len(cluster.servers) + 1}"
+    new = f"n{show.servers + 1}"
     show.stage.scene(
         f"{server} loses its disk, and is replaced by {new}",
         "§6, §7",
@@ -180,6 +180,7 @@ def lose_the_disk(show: Show, cluster: Cluster, server: str) -> None:
     )
     cluster.crash(server)
     cluster.remove(server)
+    cluster.wait_until_applied_everywhere()
     cluster.take_snapshot(cluster.wait_for_leader())
     cluster.join(new)
     receive_snapshot(show, cluster, new, lambda: cluster.add(new))
