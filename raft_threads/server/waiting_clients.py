@@ -175,8 +175,8 @@ class WaitingCallers:
 
 # `members list` can't tell whether a change is complete, because it shows C_new before that is committed.
 KEEP_OLD_SERVERS = (
-    "keep the old servers running until `members set` with the new list, also as --cluster, succeeds, or the current "
-    "leader says that the cluster already has these servers"
+    "keep the old servers running, and list both old and new ones in --cluster, until `members set` with the new list "
+    "succeeds, or the current leader says that the cluster already has these servers"
 )
 
 

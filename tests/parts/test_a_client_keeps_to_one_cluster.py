@@ -27,7 +27,7 @@ from raft_threads.server.system.runtime import Runtime
 
 pytestmark = pytest.mark.usefixtures("patient_clients")
 Serve = Callable[[str, dict[str, Address]], KeyValueServer]
-ADVICE = f"; {re.escape(ONE_CLUSTER_ADVICE)}"
+ADVICE = f"; {ONE_CLUSTER_ADVICE}"
 
 
 @pytest.fixture(name="serve")
@@ -72,7 +72,7 @@ def test_no_acknowledged_write_is_missing_for_the_next_client(serve: Serve) -> N
                 refusals.append(str(refused))
     assert len(acknowledged) == 6 and len(refusals) == 3
     n1, n2 = (re.escape(f"{name} at {addresses[name]}") for name in ("n1", "n2"))
-    assert re.fullmatch(f"{n2} belongs to a different cluster than {n1}{ADVICE}", refusals[0])
+    assert re.fullmatch(f"{n2} belongs to a different cluster than {n1}{re.escape(ADVICE)}", refusals[0])
     for first in ("n2", "n3"):
         with beginning_with(first, addresses) as client:
             assert [client.get(key) for key in acknowledged] == ["1"] * 6
