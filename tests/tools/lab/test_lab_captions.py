@@ -107,6 +107,7 @@ CLAIMS = {
         After (e): S1 crashes, and S5 cannot win | down @ S1; votes: 2 of 5 @ S5
         S2 and S3 end in term 4, but S5's log ends in term 3 | solid 3/4 @ S1 S2 S3; dashed 2/3 @ S5
         only S4 votes for S5 | voted for S5 @ S4
+        S2 and S3 deny their votes as long as S5 lacks x=2 | votes: 2 of 5 @ S5; solid 2/2 @ S1 S2 S3
         x=2 can never be overwritten | solid 2/2 @ S1 S2 S3""",
     "figure-9": """
         S1, the leader of term T = 2 | leader of term 2 @ S1
