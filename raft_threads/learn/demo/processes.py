@@ -1,4 +1,4 @@
-"""`processes`: each server is a process, and some are killed with `kill -9` (§5.5)."""
+"""`processes`: each server is a process, and is killed with `kill -9` (§5.5)."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ WRITES = 20
 
 
 def processes(show: Show) -> None:
-    """Kill leaders while a client writes: every acknowledged write must survive."""
+    """Kill leaders while a client writes, and then all servers: every acknowledged write must survive."""
     stage = show.stage
 
     def hear(server: str, line: str) -> None:
@@ -58,11 +58,35 @@ def processes(show: Show) -> None:
     )
     cluster.restart(leader)
 
-    stage.scene(f"kill -9 {successor}; now {leader} is needed for a majority", "§5.3, §5.4.1")
+    stage.scene(
+        f"kill -9 {successor}" + (f"; now {leader} is needed for a majority" if show.servers < 5 else ""),
+        "§5.3, §5.4.1",
+        "The writes survive because the other servers have them. That shows nothing about the disk yet: a server "
+        "that was never killed still has its log in memory.",
+    )
     cluster.kill(successor)
-    missing = [key for key in sorted(acknowledged) if client.get(key) != f"value of {key}"]
-    stage.note(cluster.leader().id, "leads, and has answered a read of every key")
-    stage.check(f"all {len(acknowledged)} acknowledged writes are still there", not missing)
+    _read_all(show, cluster, acknowledged, "are still there")
+
+    stage.scene(
+        "kill -9 all servers, and restart them",
+        "§5.5, Fig. 2",
+        "Now no server has anything in memory, so only the files can have saved the writes. Each server wrote its "
+        "entries to disk before it acknowledged them.",
+    )
+    for server in list(cluster.running):
+        cluster.kill(server)
+    for server in show.names:
+        cluster.restart(server)
+    _read_all(show, cluster, acknowledged, "have come back from the files")
+
+
+def _read_all(show: Show, cluster: ProcessCluster, keys: set[str], claim: str) -> None:
+    """Check that every one of `keys` has its value."""
+    with cluster.client() as client:
+        missing = [key for key in sorted(keys) if client.get(key) != f"value of {key}"]
+    show.stage.note(cluster.leader().id, "leads, and has answered a read of every key")
+    exceptions = f" ({len(missing)} are missing)" if missing else ""
+    show.stage.check(f"all {len(keys)} acknowledged writes {claim}{exceptions}", not missing)
 
 
 def write(client: Client, first: int, end: int) -> set[str]:

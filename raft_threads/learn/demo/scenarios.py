@@ -133,8 +133,9 @@ SCENARIOS = {
         "§5.5, and Fig. 2's persistent state; raft_threads/server/storage/file_storage.py.",
         is_real=True,
         about="Each server is a separate process. A client writes 40 keys, and two leaders in a row are killed with "
-        "kill -9. Every acknowledged write survives, because servers write to disk before they reply. --step, "
-        "--trace, --diagram and the virtual clock are not available here.",
+        "kill -9. Every acknowledged write survives, because the other servers have it. Then all servers are killed "
+        "and restarted. Now only their files have the writes, because servers write to disk before they reply. "
+        "--step, --trace, --diagram and the virtual clock are not available here.",
     ),
     "shell": Scenario(
         shell,

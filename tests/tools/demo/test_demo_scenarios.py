@@ -73,7 +73,7 @@ LINES = {
     "pre-vote": r"(?s)ok  n\d came back .* no longer leads.*ok  n\d came back .* still leads",
     "check-quorum": r"(?s)ok  the client was not told to try another server.*ok  the client was told to try another",
     "transfer": r"ok  handing over was faster",
-    "processes": r"ok  all \d+ acknowledged writes are still there",
+    "processes": r"(?s)ok  all \d+ acknowledged writes are still there.*ok  all \d+ .* come back from the files",
 }
 
 
@@ -190,7 +190,38 @@ def test_a_server_that_fails_ends_the_scenario_with_its_reason(say, monkeypatch:
 
     monkeypatch.setattr("raft_threads.server.storage.file_storage.FileStorage.save", fail)
     code, out, _ = say("run_demo.py story --pace fast")
-    assert code == 1 and re.search(r"FAILED .* n\d has stopped: the disk is full$", " ".join(out.split())), out
+    failed = r"FAILED the scenario was interrupted by an error: n\d has stopped: the disk is full"
+    assert code == 1 and re.search(failed, " ".join(out.split())), out  # the other servers may print after it
+
+
+SERVE_WITHOUT_A_DISK = """
+from raft_threads.__main__ import main
+from raft_threads.server.storage.file_storage import FileStorage
+FileStorage.save = lambda storage, unsaved: None
+raise SystemExit(main())
+"""
+
+
+@pytest.mark.timeout(200)  # seven processes start
+def test_processes_fails_in_its_last_scene_if_the_servers_save_nothing(say, monkeypatch: pytest.MonkeyPatch) -> None:
+    """§5.5. Until then, a server that was never killed has all writes in memory."""
+    monkeypatch.setattr("raft_threads.learn.clusters.process_cluster.PROGRAM", ["-c", SERVE_WITHOUT_A_DISK])
+    code, out, _ = say("run_demo.py processes --pace fast")
+    last_scene = " ".join(out.partition("== kill -9 all servers")[2].split())
+    assert code == 1 and re.search(r"FAILED all (\d+) acknowledged writes .* \(\1 are missing\)", last_scene), out
+
+
+@pytest.mark.timeout(200)
+def test_processes_gets_every_write_back_from_the_files(say) -> None:
+    """§5.5."""
+    code, out, _ = say("run_demo.py processes --pace fast")
+    assert code == 0 and re.search(LINES["processes"], out), out
+
+
+def test_in_the_snapshot_story_a_server_with_a_new_id_replaces_the_one_that_lost_its_disk() -> None:
+    """Diss. §3.8."""
+    last_scene = play("snapshot").rpartition("\n== ")[2]
+    assert re.search(r"ok  n4 got a snapshot", last_scene) and re.search(r"uses C_new = n\d n\d n4,", last_scene)
 
 
 def test_the_story_explains_its_notation_once_and_before_it_uses_it() -> None:
