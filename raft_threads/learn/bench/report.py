@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from statistics import median
 
-from raft_threads.learn.bench.measurements import Finding
+from raft_threads.learn.bench.measurements import OUTSTANDING, Finding
 from raft_threads.learn.bench.rounds import Round
 
 HEADINGS = ("", "/s", "+-%", "p50", "p99", "CPU", "/fsync")
@@ -79,6 +79,15 @@ def table_of_figures(findings: Sequence[Finding]) -> list[str]:
     rows = [(each.what, f"{each.value:,.{0 if each.value >= 100 else 2}f}") for each in findings]
     notes = [note for other, note in OTHERS_EXPLAINED.items() if any(each.what.endswith(other) for each in findings)]
     return [*aligned(rows), *notes] if rows else []
+
+
+def period_explained(period: float) -> list[str]:
+    """Return the legend for PySyncObj's timer: each command in flight waits for the next send."""
+    limits = ", and ".join(f"{count / period:,.0f}/s with {count:,}" for count in OUTSTANDING)
+    return [
+        f"PySyncObj sends every {period:g} s (--pysyncobj-period). That alone limits it to",
+        f"{limits} commands in flight.",
+    ]
 
 
 def aligned(rows: Sequence[Sequence[str]]) -> list[str]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -243,6 +244,66 @@ def test_a_peer_that_does_not_answer_is_given_up_and_named(tmp_path: Path, monke
         monkeypatch.setitem(command.REPEATED, "pysyncobj", lambda settings: Members(processes).load(0.1))
         with pytest.raises(BenchFailed, match="^pysyncobj: n1 did not answer within 0.2 s"):
             command.measure(Settings(1, 0.1, tmp_path), [], ["pysyncobj"], 1)
+
+
+# It notes its settings, leads if it is asked first, and answers each command at once.
+STAND_IN_FOR_PYSYNCOBJ = """
+import pathlib, queue, threading
+SyncObjConf = dict
+def replicated(method):
+    return lambda store, key, value, callback: store.answers.put(callback)
+class SyncObj:
+    def __init__(self, address, others, settings):
+        pathlib.Path(__file__).with_name(f"settings-{address.rpartition(':')[2]}").write_text(repr(settings), "utf-8")
+        self._getLeader, self.isReady, self.answers = lambda: address, lambda: True, queue.Queue()
+        threading.Thread(target=lambda: [answer(None, 0) for answer in ANSWERS], daemon=True).start()
+"""
+
+
+def install_pysyncobj(directory: Path, monkeypatch: pytest.MonkeyPatch, answers: bool) -> None:
+    """Let the processes of `bench` find the stand-in. Unless it `answers`, it loses all commands."""
+    code = STAND_IN_FOR_PYSYNCOBJ.replace("ANSWERS", "iter(self.answers.get, None)" if answers else "()")
+    (directory / "pysyncobj.py").write_text(code, encoding="utf-8")
+    monkeypatch.setenv("PYTHONPATH", str(directory))
+    monkeypatch.setattr(command, "is_installed", lambda peer: True)
+    monkeypatch.setattr(command, "REPEATED", {"pysyncobj": command.REPEATED["pysyncobj"]})
+
+
+BESIDE_PYSYNCOBJ = "run_demo.py bench in-process --vs pysyncobj --servers 2 --rounds 1 --seconds 0.01"
+
+
+@pytest.mark.parametrize(
+    "option, period, limits",
+    [("", 0.1, "640/s with 64, and 20,000/s"), ("--pysyncobj-period 0.01", 0.01, "6,400/s with 64, and 200,000/s")],
+)
+def test_pysyncobj_gets_its_period_and_the_legend_names_the_limit(say, tmp_path, monkeypatch, option, period, limits):
+    install_pysyncobj(tmp_path, monkeypatch, answers=True)
+    code, out, _ = say(f"{BESIDE_PYSYNCOBJ} {option}")
+    settings = {path.read_text(encoding="utf-8") for path in tmp_path.glob("settings-*")} - {""}
+    assert (code, settings) == (0, {repr({"appendEntriesPeriod": period, "autoTickPeriod": period / 2})})
+    assert f"PySyncObj sends every {period} s" in out and limits in out
+
+
+def test_if_pysyncobj_loses_commands_bench_ends_with_one_line(say, tmp_path, monkeypatch):
+    install_pysyncobj(tmp_path, monkeypatch, answers=False)
+    monkeypatch.setattr(Members, "leader", lambda members: next(iter(members._processes)))
+    monkeypatch.setattr("raft_threads.learn.bench.members.PATIENCE", 0.5)
+    code, _, err = say(f"{BESIDE_PYSYNCOBJ} --pysyncobj-period 0.01")
+    assert code == 1 and re.fullmatch(r"raft-threads bench: pysyncobj: \S+ did not answer .*; measure again\n", err)
+
+
+@pytest.mark.parametrize(
+    "arguments, complaint",
+    [
+        ("--vs pysyncobj --pysyncobj-period 10", "must be 0.001 to 0.1 seconds"),
+        ("--vs pysyncobj --pysyncobj-period nan", "must be 0.001 to 0.1 seconds"),
+        ("--pysyncobj-period 0.01", "needs --vs pysyncobj"),
+    ],
+)
+def test_a_period_that_cannot_be_used_is_rejected(say, monkeypatch, arguments, complaint):
+    monkeypatch.setattr(command, "is_installed", lambda peer: True)
+    code, _, err = say(f"run_demo.py bench in-process {arguments}")
+    assert code == 2 and f"--pysyncobj-period {complaint}" in err
 
 
 def test_commands_that_pysyncobj_has_refused_do_not_count() -> None:
