@@ -203,7 +203,7 @@ def test_a_wrong_restore_stops_the_server_before_it_answers_from_an_empty_state(
         server.node.take_snapshot(PATIENCE)
     with serving(tmp_path, machine) as (server, _):
         failure_of(server.node)
-    assert words in complaints(caplog)[-1]
+    assert any("must stop" in line and words in line for line in complaints(caplog))
 
 
 def test_restore_may_read_its_records_in_batches(tmp_path):

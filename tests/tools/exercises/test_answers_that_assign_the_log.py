@@ -6,6 +6,7 @@ import re
 import pytest
 from drawing import THREE, entries_of, log_of, server
 
+from raft_threads import replication
 from raft_threads.learn.exercises.section_5.bridge import Bridge
 from raft_threads.learn.exercises.section_5.checked_calls import Functions
 from raft_threads.learn.exercises.section_5.learner_api import Server
@@ -14,6 +15,7 @@ from raft_threads.learn.exercises.section_5.search import first_trouble
 from raft_threads.learn.simulation.cluster import SimulatedCluster
 from raft_threads.learn.simulation.disk import DiskBehaviour
 from raft_threads.learn.simulation.policies import MILLISECOND
+from raft_threads.messages import AppendEntries
 from raft_threads.state_machine import put_command
 
 SOLVED = SOLUTION.read_text(encoding="utf-8")
@@ -81,6 +83,19 @@ def test_a_crash_during_a_write_loses_no_entry_that_the_answer_has_only_put_back
         cluster.crash("n2", bytes_written=0)
 
         assert disk.entries() == saved
+
+
+@pytest.mark.parametrize("assigns", EDITS)
+def test_an_entry_that_arrives_again_before_it_is_on_disk_does_not_count_as_saved(tmp_path, assigns):
+    """Fig. 2: the second request would otherwise be acknowledged without waiting for the disk."""
+    n1 = server(1, 1)
+    n1.log.saved_index = 1
+    request = AppendEntries(1, "n2", 0, 0, tuple(n1.log.all_entries()), 0)
+
+    with bridge_to(tmp_path, *EDITS[assigns]).in_place():
+        assert replication.handle_append_entries(n1, request).success
+
+    assert (n1.log.saved_index, n1.log.last_index) == (1, 2)
 
 
 @pytest.mark.parametrize("terms, unsaved", [((1, 1, 1, 1), [3, 4]), ((1, 2, 2), [2, 3]), ((2,), [1]), ((1,), [])])

@@ -135,6 +135,13 @@ def test_the_caption_of_an_act_gives_the_reason_that_fits_it(engine, act, what, 
     assert reasons and all(why in reason for reason in reasons)
 
 
+def test_only_the_timeout_that_the_reader_asked_for_is_said_to_be_at_their_request(engine):
+    told = play(engine, 1_500_000, [[400_000, "timeout", "n4"], [800_000, "cut-off", "n2"]])
+    timeouts = [(moment["s"], moment["what"]) for moment in told if moment.get("what", "").startswith("times out")]
+    assert [server for server, what in timeouts if "at your request" in what] == ["n4"]
+    assert timeouts[-1] == ("n2", "times out without hearing from a leader")
+
+
 @pytest.mark.parametrize("slices", [pytest.param(60, marks=pytest.mark.repeats), 3000])
 def test_the_same_acts_give_the_same_moments_however_often_the_page_asks(slices: int) -> None:
     """To the byte: so a link shows the same run, and acting in the past keeps what was before."""
