@@ -5,6 +5,8 @@ those entries. A leader sends its snapshot to a follower that needs discarded en
 
 Every function works on plain state, never blocks, and is called with the lock held. The threads read, send and write
 the bytes.
+
+Chapter: docs/companion/7-log-compaction.md.
 """
 
 from __future__ import annotations

@@ -4,6 +4,8 @@ A configuration is a set of servers: C_old, or C_new. During a change, the clust
 then needs separate majorities of C_old and C_new. A configuration is a log entry, whose command is a JSON object:
 
     {"servers":{"n1":"127.0.0.1:3300"},"new_servers":{"n1":"127.0.0.1:3300","n2":"127.0.0.1:3301"}}
+
+Chapter: docs/companion/6-membership.md.
 """
 
 from __future__ import annotations

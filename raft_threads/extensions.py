@@ -2,6 +2,8 @@
 
 Raft is correct without them. `serve` uses Pre-Vote and check-quorum, and the demo doesn't (`server/options.py`). A
 transfer happens only on command. Every function works on plain state, never blocks, and is called with the lock held.
+
+Chapter: docs/companion/dissertation.md.
 """
 
 from __future__ import annotations

@@ -2,6 +2,8 @@
 
 Index 0 and term 0 mean "before the first entry". The log also knows its latest configuration (§6), and which of its
 entries are on disk: a server must not acknowledge an entry before that (Fig. 2, "Persistent state").
+
+Chapter: docs/companion/5.3-log-replication.md.
 """
 
 from __future__ import annotations

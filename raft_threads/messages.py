@@ -2,6 +2,8 @@
 
 Fields have the names and the order of the figures. `server/network/wire.py` defines their bytes on a socket. The RPCs
 at the end are from the dissertation: if you read only the paper, stop there.
+
+Chapter: docs/companion/5.1-basics.md.
 """
 
 from __future__ import annotations

@@ -4,6 +4,8 @@ A deposed leader must not answer, so a leader first exchanges heartbeats with a 
 everything committed before the read arrived, so the leader first applies all of that. Neither rule needs a clock.
 
 Every function works on plain state, never blocks, and is called with the lock held.
+
+Chapter: docs/companion/8-clients.md.
 """
 
 from __future__ import annotations

@@ -3,6 +3,8 @@
 This is plain data without a lock. The rules in `election.py` and `replication.py` read and change it. A running server
 holds its lock while it calls them. The classes after `Unsaved` belong to §6 to §8, and to the extensions in Ongaro's
 dissertation ("Diss.").
+
+Chapters: docs/companion/5.1-basics.md and 5.5-crashes.md.
 """
 
 from __future__ import annotations
@@ -33,8 +35,9 @@ class State:
     commit_index: int = 0
     last_applied: int = 0
 
-    # Volatile state on leaders (reinitialized after election). Our match_index also includes the leader, which counts
-    # itself only for entries that its own disk stores (Diss. §10.2.1).
+    # Volatile state on leaders (reinitialized after election). next_index is a guess at what to send next. match_index
+    # is what a server has confirmed, so only it counts for commitment. Our match_index also includes the leader, which
+    # counts itself only for entries that its own disk stores (Diss. §10.2.1).
     next_index: dict[str, int] = field(default_factory=dict)
     match_index: dict[str, int] = field(default_factory=dict)
 

@@ -1,4 +1,7 @@
-"""An operator changes the members (§6). `membership.py` has the rules, and `Monitor.follow_members` continues it."""
+"""An operator changes the members (§6). `membership.py` has the rules, and `Monitor.follow_members` continues it.
+
+Chapter: docs/companion/6-membership.md.
+"""
 
 from __future__ import annotations
 

@@ -31,6 +31,13 @@ def test_the_pages_follow_one_another_as_the_readme_says() -> None:
         assert re.findall(r"\]\(([^)]+)\)", line) == [each for each in (before, index, after) if each], name
 
 
+def test_each_module_in_the_readmes_table_names_its_chapter() -> None:
+    rows = re.findall(r"^\| \[[^]]+\]\(docs/companion/([^)]+)\)(.*)", README.text, re.MULTILINE)
+    pairs = [(chapter, path) for chapter, links in rows for path in re.findall(r"\((raft_threads/.*?)\)", links)]
+    docstrings = {path: import_module(path.removesuffix(".py").replace("/", ".")).__doc__ for _, path in pairs}
+    assert pairs and [(chapter, path) for chapter, path in pairs if chapter not in docstrings[path]] == []
+
+
 def test_links_to_the_headings_of_earlier_releases_still_work() -> None:
     later = ("2-replicated-state-machines", "5.4.3-safety-argument")
     for page in (page for page in OF_THE_PAPER if page.path.stem not in later):
