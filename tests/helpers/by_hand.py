@@ -17,7 +17,7 @@ from doubles import MemoryStorage
 from raft_threads import OutcomeUnknown
 from raft_threads.cli.paragraphs import WIDTH
 from raft_threads.configuration import Configuration
-from raft_threads.learn.diagrams.log_drawing import LEGEND, Row, draw_within
+from raft_threads.learn.diagrams.log_drawing import Row, draw_within, legend_within
 from raft_threads.learn.rules.servers_on_the_stack import simplified
 from raft_threads.learn.simulation.reports import question_of
 from raft_threads.learn.simulation.show import fitted, remarks
@@ -134,10 +134,13 @@ class ByHand:
             facts += [f"{state.id}: {fact}" for fact in (f"voted_for {state.voted_for}  {numbers}", *remarks(state))]
         ready = [name for name, due_at in self.due_times().items() if due_at <= self.now]
         facts += ["", f"At {self.now:.3f} s, these threads have work: {', '.join(ready) or 'none'}"]
-        print(self.picture(), LEGEND, "", *fitted(facts), sep="\n")
+        print(self.picture(), legend_within(WIDTH, self._rows()), "", *fitted(facts), sep="\n")
 
     def picture(self):
         """Return all logs as the demo draws them. Of a server that is down, draw what its disk holds."""
+        return "\n".join(draw_within(WIDTH, self._rows(), self.committed()))
+
+    def _rows(self):
         rows = []
         for state in map(self.state, self.servers):
             role, entries = state.role.value, state.log.all_entries()
@@ -145,7 +148,7 @@ class ByHand:
                 role, entries = "down", self._disks[state.id].saved.entries
             title, replaced = f"{state.id} {role}, term {state.current_term}", state.log.start.last_included_index
             rows.append(Row(title, list(map(as_in_the_paper, entries)), snapshot_index=replaced))
-        return "\n".join(draw_within(WIDTH, rows, self.committed()))
+        return rows
 
     def committed(self):
         """Return index and term of the entries that any server knows to be committed."""

@@ -33,6 +33,7 @@ from raft_threads.server.network.client_messages import (
     TransferLeadership,
 )
 from raft_threads.server.storage.interface import StorageError
+from raft_threads.server.waiting_clients import KEEP_OLD_SERVERS
 
 # How long a client waits for an answer (seconds), and how many servers it asks.
 PATIENCE = 3
@@ -40,6 +41,10 @@ MOST_TRIES = 20
 # A message takes long enough to be seen, and not too long for elections (§5.6). In the slow network it does.
 WEATHER = Weather(10 * MILLISECOND, 15 * MILLISECOND)
 SLOW_WEATHER = Weather(40 * MILLISECOND, 60 * MILLISECOND)
+
+
+class NoSuchServer(BadQuestion):
+    """An act names a server that the cluster does not have."""
 
 
 class Run(Protocol):
@@ -65,7 +70,7 @@ def known(run: Run, servers: Iterable[Any]) -> list[str]:
     names = list(servers)
     for name in names:
         if name not in run.cluster.servers:
-            raise BadQuestion(f"there is no server {name!r}; there are {', '.join(run.cluster.servers)}")
+            raise NoSuchServer(f"there is no server {name!r}; there are {', '.join(run.cluster.servers)}")
     return names
 
 
@@ -230,7 +235,8 @@ def answer_to(text: str, answer: Any) -> Words:
     """Return the words for what a client hears."""
     if isinstance(answer, Refusal):
         fate = "may or may not have been executed" if answer.outcome is Outcome.UNKNOWN else "failed"
-        return Words(f"The client hears: {text} {fate}", f"{answer.message[:1].upper()}{answer.message[1:]}.", "", 2)
+        reason = answer.message.removesuffix(f"; {KEEP_OLD_SERVERS}")  # advice for real servers
+        return Words(f"The client hears: {text} {fate}", f"{reason[:1].upper()}{reason[1:]}.", "", 2)
     if answer is None or isinstance(answer, Refused):
         return Words(f"The client gets no answer: {text}", "The command may or may not have been executed.", "S8.3", 2)
     gets_its_answer = f"The client gets its answer: {text}"

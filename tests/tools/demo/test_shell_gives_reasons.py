@@ -149,3 +149,9 @@ def test_a_removal_that_cannot_be_committed_says_why_and_ends_after_a_restart(sa
     assert "needs a majority of C_new = n1 n2, but n1 can't reach n2" in said
     assert "members set" not in said
     assert re.search(r"00:00:0\d n1 uses C_new", said)
+
+
+def test_wipe_warns_of_the_old_id_and_names_a_free_one_but_add_accepts_both(said_to):
+    said = said_to("remove 3\ncrash 3\nwipe 3\nadd 4\nrestart 3\nadd 3\nmembers\n")
+    assert re.search(r"n3's files are deleted. Its id is now unsafe to use again, .* add 4\.", said)
+    assert " n1 n2 n4 n3 ok " in said

@@ -27,7 +27,7 @@ from raft_threads.learn.lab.moments import Moment, shown
 from raft_threads.learn.lab.puzzles import PUZZLES, Puzzle
 from raft_threads.learn.lab.recorded import moments_of
 from raft_threads.learn.lab.run import Run
-from raft_threads.learn.lab.settings import STORIES, Settings
+from raft_threads.learn.lab.settings import STORIES, BadQuestion, Settings
 from raft_threads.learn.lab.web import PageServer, serving
 from raft_threads.learn.rules import RULES
 from raft_threads.learn.rules.pdb_commands import in_pdb
@@ -133,6 +133,16 @@ def test_the_caption_of_an_act_gives_the_reason_that_fits_it(engine, act, what, 
     told = play(engine, 1_500_000, [[400_000, "put", "x", "1", "n1"], [800_000, *act]])
     reasons = [moment["why"] for moment in told if moment.get("what") == what and moment["t"] >= 800_000]
     assert reasons and all(why in reason for reason in reasons)
+
+
+def test_the_caption_of_an_unfinished_change_gives_no_advice_for_real_servers(engine):
+    """The leader appends C_old,new while it is disconnected, and is deposed when it returns."""
+    leader = next(moment["s"] for moment in play(engine, 800_000) if "has won" in moment.get("what", ""))
+    other = "n1" if leader != "n1" else "n2"
+    acts = [[800_000, "cut-off", leader], [800_000, "remove", other, leader], [2_000_000, "heal"]]
+    told = play(engine, 3_000_000, acts)
+    [why] = [moment["why"] for moment in told if "may or may not have been executed" in moment.get("what", "")]
+    assert why == "This server lost its leadership before the membership change was complete."
 
 
 def test_only_the_timeout_that_the_reader_asked_for_is_said_to_be_at_their_request(engine):
@@ -399,6 +409,16 @@ def test_a_server_can_crash_in_a_figure_that_is_taken_over(name: str) -> None:
         played.act("restart", server)
         played.go_to(played.now + 1_000_000)
     assert not any("lost_property" in each for each in played.moments.told)
+
+
+@pytest.mark.parametrize("name, scene", [("snapshot", 2), ("membership", 1)])
+def test_a_reader_who_crashes_a_scenes_new_server_is_told_why_it_is_not_there(name: str, scene: int) -> None:
+    with closing(Run(Settings(play=name, scene=scene))) as played:
+        assert "n4" in played.moments.told[-1]["title"]
+        with pytest.raises(BadQuestion, match="no server 'n4'.* You take over at the beginning of the scene, before"):
+            played.act("crash", "n4")
+    with closing(Run(Settings(servers=3))) as own, pytest.raises(BadQuestion, match="there are n1, n2, n3$"):
+        own.act("crash", "n4")
 
 
 def test_a_figure_that_is_taken_over_elects_a_leader_by_itself() -> None:

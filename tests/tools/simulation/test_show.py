@@ -114,3 +114,25 @@ def test_turn_by_turn_it_draws_commands_as_the_demo_does(capsys: pytest.CaptureF
     assert logs[1] == "n1 leader, term 1 (1 no-op) (1 x=1)"
     assert "n1: entries from 1 on are not saved yet" in states
     assert threads == ["At 0.150 s, these threads have work: n1/disk, n1/peer-n2, n1/peer-n3"]
+
+
+def test_the_legend_names_the_entries_that_do_not_fit(
+    cluster: SimulatedCluster, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """Otherwise n3, which has only the first entries, would look empty."""
+    cluster.put("x", "1", via=cluster.elect("n1"))
+    cluster.wait_until_applied_everywhere()
+    cluster.crash("n3")
+    for number in range(9):
+        cluster.put("x", str(number))
+    _, (indexes, _, _, n3, legend), *_ = shown(cluster, capsys)
+    assert n3 == "n3 down, term 1" and legend.endswith(f"Not shown: entries 1 to {int(indexes.split()[1]) - 1}")
+
+
+def test_so_does_the_legend_of_a_cluster_that_runs_turn_by_turn(capsys: pytest.CaptureFixture[str]) -> None:
+    cluster = ByHand()
+    for _ in range(11):
+        cluster.state("n1").log.append_new(0, "command", put_command("x", "1"))
+    cluster.show()
+    first, hidden = re.findall(r"(?s)^index +(\d+).*Not shown: entries 1 to (\d+)\n", capsys.readouterr().out)[0]
+    assert int(hidden) == int(first) - 1
