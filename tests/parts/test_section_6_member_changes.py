@@ -77,7 +77,7 @@ def test_an_impossible_change_is_refused_in_one_line(request_: ChangeMembers, co
 def test_a_server_that_others_cannot_connect_to_gets_an_address_before_there_are_others() -> None:
     """A single server may have 0.0.0.0, which means another machine on each machine."""
     alone = Configuration((Member("n1", "0.0.0.0:3300"),))
-    with pytest.raises(NotExecuted, match="can't connect to n1 at 0.0.0.0:3300; first .*: members set n1=HOST:PORT"):
+    with pytest.raises(NotExecuted, match="can't connect to n1 at 0.0.0.0:3300; first .*: restart it with"):
         new_members(change(Change.ADD, "n2=h:1"), alone)
     assert new_members(change(Change.SET, "n1=h:1"), alone) == (Member("n1", "h:1"),)
 

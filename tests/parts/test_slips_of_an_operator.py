@@ -1,6 +1,7 @@
 """docs/server.md: an operator's slip does not end the cluster, and the commands say what is so (§5.1, §6)."""
 
 import json
+import re
 import shutil
 import threading
 from contextlib import ExitStack, contextmanager, nullcontext
@@ -120,6 +121,44 @@ def test_a_moved_server_that_leads_gets_its_new_address_under_another_leader(tmp
         wait_until(lambda: n1.node.status().leader == "n2", "n2 does not reach n1")
         transfer.exception(PATIENCE)
     assert f'"{refusal.value}"' in SERVER_MD.read_text(encoding="utf-8")
+
+
+def listed_at_all_addresses(directory, address):
+    """Return n1 as if it had got `--cluster n1=0.0.0.0:PORT`. It really listens only at `address`."""
+    listed = {"n1": address._replace(host="0.0.0.0")}
+    return RaftServer("n1", listed, directory, Counter(), timing=NEVER, listen=address)
+
+
+def test_a_leader_that_is_listed_at_all_addresses_keeps_its_own_address_in_the_configuration(tmp_path):
+    with grown_to_three(tmp_path) as (cluster, _, _):
+        lines = format_cluster(cluster).split(",")
+    new = free_addresses("n4")["n4"]
+    with listed_at_all_addresses(tmp_path / "n1", cluster["n1"]) as n1, Client(cluster, timeout=PATIENCE) as client:
+        with joining(tmp_path / "n2", "n2", cluster["n2"]), joining(tmp_path / "n4", "n4", new):
+            n1.node.expire_election_timer()
+            assert list(client.change_members(Change.REMOVE, ["n3"]).members) == lines[:2]
+            assert list(client.change_members(Change.ADD, [f"n4={new}"]).members) == [*lines[:2], f"n4={new}"]
+
+
+@pytest.mark.parametrize("others", [[], ["n2"]], ids=["alone", "with another"])
+def test_a_member_at_all_addresses_gets_its_own_by_a_restart_as_advised_and_no_member_is_lost(tmp_path, others):
+    cluster = free_addresses("n1", *others, "n3")
+    lines = format_cluster(cluster).split(",")
+    with ExitStack() as stack:
+        for name in (*others, "n3"):
+            stack.enter_context(joining(tmp_path / name, name, cluster[name]))
+        with listed_at_all_addresses(tmp_path / "n1", cluster["n1"]) as n1:
+            client = stack.enter_context(Client({"n1": cluster["n1"]}, timeout=PATIENCE))
+            n1.node.expire_election_timer()
+            client.execute(b"count")
+            if others:  # as `members remove` of earlier releases stored it
+                n1.node.change_members((*n1.node.members().members, Member("n2", str(cluster["n2"]))), PATIENCE)
+            with pytest.raises(NotExecuted, match="restart it with that address in --cluster, and with --listen"):
+                client.change_members(Change.ADD, lines[-1:])
+        with RaftServer("n1", {"n1": cluster["n1"]}, tmp_path / "n1", Counter(), timing=NEVER) as n1:
+            n1.node.expire_election_timer()
+            with Client({"n1": cluster["n1"]}, timeout=PATIENCE) as client:
+                assert list(client.change_members(Change.ADD, lines[-1:]).members) == lines
 
 
 def test_a_server_that_has_moved_counts_for_the_majority_at_its_new_address(tmp_path):
@@ -287,7 +326,7 @@ def test_a_client_that_outlives_a_wiped_cluster_says_to_make_a_new_client(tmp_pa
             for address in cluster.values():
                 with pytest.raises(CannotConnect, match="make a new client") as raised:
                     client._one_cluster.connect(address, PATIENCE)
-                assert "only if all servers were wiped, and otherwise" in str(raised.value)
+                assert re.search("only if all servers were wiped(, and|;) otherwise", str(raised.value))
             with pytest.raises(NotExecuted, match="make a new client"):
                 client.execute(b"count")
 
@@ -305,6 +344,26 @@ def test_a_server_stops_when_its_files_are_deleted(tmp_path, monkeypatch, slip):
             if "backup" in slip:
                 (tmp_path / "backup").rename(data)
         assert "was deleted or moved while the server ran" in str(failure_of(server.node))
+
+
+@needs_to_replace_open_files
+@pytest.mark.parametrize("renamed", ["raft/n1", "raft"])
+def test_a_renamed_directory_that_is_moved_back_as_advised_has_every_write(tmp_path, monkeypatch, renamed):
+    """Also the one that the server acknowledged after the rename, before it noticed."""
+    monkeypatch.setattr("raft_threads.server.process.directory_thread._CHECK_EVERY", 1000)
+    with serving(tmp_path / "raft" / "n1") as (server, client):
+        client.execute(b"count")
+        (tmp_path / renamed).rename(tmp_path / "elsewhere")
+        assert client.execute(b"count") == b"2"
+        monkeypatch.setattr("raft_threads.server.process.directory_thread._CHECK_EVERY", 0.01)
+        with server.node.monitor.lock:
+            server.node.monitor.react()
+        assert re.search("only renamed .* move it back .* Otherwise .* new id", str(failure_of(server.node)))
+
+    (tmp_path / "elsewhere").rename(tmp_path / renamed)
+
+    with serving(tmp_path / "raft" / "n1") as (_, client):
+        assert client.query(b"total") == b"2"
 
 
 @needs_to_replace_open_files

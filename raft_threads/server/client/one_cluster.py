@@ -1,7 +1,8 @@
 """Keeps a client to one cluster (§5.1).
 
-By an operator's mistake, the servers in a client's list may belong to two clusters: one server was first started with a
-shorter list, or without `--join`. Each cluster has a leader, and acknowledges commands that the other never gets.
+By an operator's mistake, the servers in a client's list may belong to two clusters: the list is old or mistyped, or one
+server was first started with a shorter list, or without `--join`. Each cluster has a leader, and acknowledges commands
+that the other never gets.
 """
 
 from __future__ import annotations
@@ -11,10 +12,10 @@ from typing import Optional
 
 from raft_threads.server.client.leader_requests import Deadline
 from raft_threads.server.client.server_reports import ServerReport, ask_all_servers
+from raft_threads.server.events.sentences import SECTION_ON_REPLACING
 from raft_threads.server.network.addresses import Address
 from raft_threads.server.network.client_messages import Welcome
 from raft_threads.server.network.connection import ONE_CLUSTER_ADVICE, Connect, Connection, OtherCluster
-from raft_threads.server.storage.interface import REJOIN
 from raft_threads.server.system.runtime import Runtime
 
 
@@ -96,8 +97,9 @@ def _outlived(first: ServerReport, found: ServerReport) -> str:
     """Return what to do if the client meets another cluster later. It can't tell whether the old one still runs."""
     if (first.id, first.address) == (found.id, found.address):
         return (
-            f"{first.id} at {first.address} has lost its data and started a new cluster; make a new client only if all "
-            f"servers were wiped, and otherwise {REJOIN}"
+            f"{first.id} at {first.address} has lost its data and started a new cluster, or another cluster's server "
+            "has its address now; check that address and the server's --data-dir first. If they are right, make a new "
+            f"client only if all servers were wiped; otherwise the server needs a new id: see {SECTION_ON_REPLACING}"
         )
     return (
         f"{found.id} at {found.address} belongs to a different cluster than {first.id} at {first.address} did; "

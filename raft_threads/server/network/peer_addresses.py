@@ -58,10 +58,14 @@ class PeerAddresses:
             return address
 
     def renew(self, members: Members) -> Members:
-        """Return `members` with the addresses at which they answer us: those in the configuration may be old."""
+        """Return `members` with the addresses at which they answer us: those in the configuration may be old.
+
+        Skip an address like 0.0.0.0. It may be our own in the operator's list, but other servers can't connect to it.
+        """
         with self._guard:
+            usable = {name for name, address in self.in_use.items() if not address.is_everywhere} & self._found
             return tuple(
-                member._replace(address=str(self.in_use[member.id])) if member.id in self._found else member
+                member._replace(address=str(self.in_use[member.id])) if member.id in usable else member
                 for member in members
             )
 

@@ -51,8 +51,8 @@ def refuse_other_servers(server: str, identity: ClusterIdentity, log: Log, given
     elif ours == (server,) and not theirs:
         # The first start may have lacked --join. Then dropping it again would leave two clusters.
         advice = (
-            f"it started its own cluster; to join another one, {REJOIN}. Or, to keep its own cluster, start it "
-            f"with only {server} in --cluster, and don't use --join"
+            f"it started its own cluster; if that was intended, start it with only {server} in --cluster, and don't "
+            f"use --join. To join another one, {REJOIN}"
         )
     elif ours == (server,):
         # The first list may have been too short. Then the other servers have a cluster without this one.
@@ -62,7 +62,12 @@ def refuse_other_servers(server: str, identity: ClusterIdentity, log: Log, given
             f"empty the directory and start the server again. If it has run as one, {REJOIN}"
         )
     elif not theirs.issuperset(ours):
-        advice = f"it belongs to the cluster of {', '.join(ours)}; name them all in --cluster, and don't use --join"
+        # A new server may have got the whole list at its first start, instead of --join. Then the others reject it.
+        advice = (
+            f"it belongs to the cluster of {', '.join(ours)}; name them all in --cluster, and don't use --join. But if "
+            f"{server} is meant to join a cluster that has never used this id, start it with --join and a new "
+            "--data-dir, because this one remembers its first start"
+        )
     else:
         new = ", ".join(name for name in given.servers if name not in ours)
         return [f"--cluster names {new}, but the cluster has only {', '.join(ours)}; {_ADD_SERVERS}"]

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import BinaryIO, Callable, Optional, Union
 
+from raft_threads.server.events.sentences import SECTION_ON_REPLACING
 from raft_threads.server.storage.directory_lock import DirectoryLock
 from raft_threads.server.storage.interface import EMPTY_IF_NEW, REJOIN, StorageError
 from raft_threads.server.system.platforms import BINARY, OPENS_DIRECTORIES, open_unchanging, replace, write_at
@@ -20,7 +21,13 @@ CANNOT_SYNC = (
     "its file system cannot sync a directory (a shared folder of a virtual machine?), so a crash could lose files; "
     "use a --data-dir on a local disk"
 )
-_GONE = f"was deleted or moved while the server ran, or replaced by a copy; {REJOIN}"
+_GONE = "was deleted or moved while the server ran, or replaced by a copy"
+# Open files follow a rename, so they have every write. But if something has taken their place, that may have some.
+_MISSING = (
+    f"{_GONE}; if it, or a folder above it, was only renamed within one file system, nothing is lost: move it back "
+    f"before the server starts again. Otherwise the server needs a new id: see {SECTION_ON_REPLACING}"
+)
+_REPLACED = f"{_GONE}; {REJOIN}"
 
 
 class Directory:
@@ -107,14 +114,14 @@ class Directory:
             try:
                 found = path.stat()
             except (FileNotFoundError, NotADirectoryError) as error:
-                raise StorageError(f"{path} {_GONE}") from error
+                raise StorageError(f"{path} {_MISSING}") from error
             except OSError:  # it may still be there, and a write will tell
                 continue
             if path == self.path and self._lock is not None and not self._lock.is_on(found):
-                raise StorageError(f"{path} {_GONE}")
+                raise StorageError(f"{path} {_REPLACED}")
         for descriptor, (name, _) in self._descriptors.copy().items():
             if self._was_replaced(descriptor):
-                raise StorageError(f"{name} {_GONE}")
+                raise StorageError(f"{name} {_REPLACED}")
 
     def _was_replaced(self, descriptor: int) -> bool:
         """Return whether another file now has the name of an open one, as after `sed -i`."""
@@ -137,7 +144,7 @@ class Directory:
     def write_at(self, descriptor: int, data: Union[bytes, bytearray], offset: int) -> None:
         """Write all of `data` at `offset`, in several system calls if necessary."""
         if self._was_replaced(descriptor):  # the write would succeed, and be gone after a restart
-            raise StorageError(f"{self._descriptors[descriptor][0]} {_GONE}")
+            raise StorageError(f"{self._descriptors[descriptor][0]} {_REPLACED}")
         view = memoryview(data)
         while view:
             written = write_at(descriptor, view, offset)

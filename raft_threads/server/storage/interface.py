@@ -15,8 +15,15 @@ from raft_threads.server.events.sentences import HOW_TO_REPLACE
 from raft_threads.state import Unsaved
 
 REJOIN = f"replace the server: {HOW_TO_REPLACE}"
-RESTORE_OR_REJOIN = f"restore the directory as it was when the server last stopped, if it was intact then, or {REJOIN}"
-EMPTY_IF_NEW = f"use an empty --data-dir if this server is new; otherwise {RESTORE_OR_REJOIN}"
+# A running server may print this, too. A copy from before its start lacks what it has acknowledged since.
+RESTORE_OR_REJOIN = (
+    "restore the directory from an intact copy, but only if the server has not run since the copy was made, or "
+    f"{REJOIN}"
+)
+EMPTY_IF_NEW = (
+    "check that this is the right directory; use an empty --data-dir if this server is new; otherwise "
+    f"{RESTORE_OR_REJOIN}"
+)
 # The old directory remembers --join, and a server that lists only itself would start a cluster of its own. A server
 # that runs on meanwhile would acknowledge the first leader's entries, and then lose them with its directory.
 START_AS_FIRST_SERVER = (
