@@ -91,7 +91,7 @@ LEARNING = {
     "step": Command("one rule, line by line: opens pdb in its test", "learn.rules.step_command.main"),
     # The groups of HEADINGS
     **scenario("election", "the shortest timeout wins an election; heartbeats follow (§5.2)"),
-    **scenario("split-vote", "two candidates at once, and how random timeouts decide (§5.2)"),
+    **scenario("split-vote", "two candidates at once; a later term has a leader (§5.2)"),
     **scenario("replication", "a follower that was disconnected gets what it missed (§5.3)"),
     **scenario("leader-crash", "the leader crashes, and no committed entry is lost (§5.4.1)"),
     **scenario("partition", "the network splits; only the majority can commit (§5.3)"),

@@ -23,7 +23,7 @@ def remove_n3_while_n1_is_away(cluster):
 
 def test_an_empty_server_with_the_old_id_gives_a_deposed_leader_its_majority_back(simulated):
     """Diss. §3.8: n3 has forgotten term 2, so it follows n1. To n1, that makes two servers of three."""
-    cluster = simulated(3, checks=False)
+    cluster = simulated(3)
     remove_n3_while_n1_is_away(cluster)
 
     cluster.wipe("n3")

@@ -172,11 +172,11 @@ def _replace_a_server(show: Show, cluster: Cluster, server: str) -> None:
     """Replace a server that loses its disk by one with a new id (Diss. §3.8)."""
     new = f"n{show.servers + 1}"
     show.stage.scene(
-        f"{server} loses its disk, and is replaced by {new}",
+        f"{server} is gone for good, and is replaced by {new}",
         "§6, §7",
-        f"Without its disk, {server} no longer knows its votes and its log, which others rely on. So it is removed. "
-        f"Its replacement needs a new id, because a server that missed the removal would still count on {server}. "
-        f"{new} gets the leader's snapshot before it becomes a member.",
+        f"{server} crashes. Suppose that its disk is lost: then it no longer knows its votes and its log, which others "
+        "rely on. So it is removed. Its replacement needs a new id, because a server that missed the removal would "
+        f"still count on {server}. {new} gets the leader's snapshot before it becomes a member.",
     )
     cluster.crash(server)
     cluster.remove(server)

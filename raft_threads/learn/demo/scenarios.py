@@ -61,8 +61,9 @@ SCENARIOS = {
         fewest_servers=2,
         servers=4,
         about="Two servers time out at the same moment, and each gets half of the votes, so term 1 ends without a "
-        "leader. Watch what breaks the tie: every server picks a new random timeout, and the first to time out "
-        "again wins a later term.",
+        "leader. Then the network heals, every server picks a new random timeout, and the first to time out again "
+        "usually wins a later term. With equal timeouts, the same two would collide again, and only the luck of the "
+        "network could decide.",
     ),
     "replication": Scenario(
         replication,
@@ -75,8 +76,8 @@ SCENARIOS = {
         leader_crash,
         "§5.4.1, `is_at_least_as_up_to_date` in raft_threads/election.py; §5.5.",
         about="The leader commits x=1 and crashes. The others stop getting heartbeats, and elect a new leader. That "
-        "leader still has x=1, because servers do not vote for a candidate whose log is behind their own. Then "
-        "the old leader restarts as a follower, and catches up.",
+        "leader still has x=1, because all servers stored it before the crash; figure-9 shows why a server that lacks "
+        "it can't win. Then the old leader restarts as a follower, and catches up.",
     ),
     "partition": Scenario(
         partition,
@@ -98,7 +99,7 @@ SCENARIOS = {
         "§7, Fig. 12 and 13; raft_threads/compaction.py.",
         about="A client writes enough for the servers to replace the start of their logs with snapshots. A follower "
         "that was down needs entries that the leader has discarded, so the leader sends it the snapshot, in "
-        "chunks. Then that follower loses its disk, and a server with a new id replaces it.",
+        "chunks. Then we suppose that this follower has lost its disk, and a server with a new id replaces it.",
     ),
     "exactly-once": Scenario(
         exactly_once,

@@ -83,7 +83,7 @@ def all_exercises() -> dict[str, Exercise]:
         says = (ast.get_docstring(shared_syntax_tree(text)) or "").partition("\n")[0]
         names = [name for name, function in functions_in(text).items() if ast.get_docstring(function)]
         written = tuple(name for name in names if not name.endswith("__"))
-        sections = ", ".join(re.findall(r"§[0-9.]*[0-9]", says))
+        sections = ", ".join(re.findall(r"(?:Diss\. )?§[0-9.]*[0-9]", says))
         found[module] = Exercise(module, says, sections, module, written)
     return found
 

@@ -191,7 +191,7 @@ class Moments:
                 )
         if words and isinstance(event, events.ElectionTimedOut) and self.is_forcing_an_election:
             why = "As in a leadership transfer, it skips Pre-Vote, and servers answer even if they hear from a leader."
-            words = words._replace(what="times out at your request", why=why, read="Diss. §3.10")
+            words = words._replace(what="times out at your request", why=why, read="Diss. §3.10, Diss. §4.2.3")
         return words
 
     def _commit_index(self, event: events.Event) -> int:

@@ -40,7 +40,9 @@ _TURN = re.compile(r" (votes for \w+|leads term \d+|crashes)$|^(?! *0\.0+ ).* st
 def main(argv: list[str]) -> int:
     """Run a cluster without one rule, or list what is lost without several."""
     parser = build_parser(
-        "break", "Run a cluster without one rule of the paper, and then with it, to see which property is violated."
+        "break",
+        "Run a cluster without one rule of the paper, and then with it, to see what goes wrong: usually a property of "
+        "Figure 3, liveness or linearizability is violated.",
     )
     parser.add_argument("--diagram", type=Path, metavar="FILE", help="also draw the run, as an SVG")
     parser.add_argument("--whole", action="store_true", help="show the whole run, not just its decisive part")

@@ -15,8 +15,8 @@ REQUIRED_PARTS: dict[str, list[str]] = {
     ],
     "become_follower": [
         "Empty `votes`, next_index and match_index: only a candidate has the first, and only a leader the other two.",
-        "If you keep `reads.answered`, don't reset `reads.newest`, or answers to old heartbeats could confirm a later "
-        "read (§8).",
+        "Don't reset `reads.newest` unless you also empty `reads.answered`, or answers to old heartbeats could confirm "
+        "a later read (§8).",
     ],
     "begin_election": ["The new term has no leader yet, so leader_id is None, and `votes` holds only our own vote."],
     "become_leader": [

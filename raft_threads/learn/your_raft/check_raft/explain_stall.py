@@ -274,7 +274,9 @@ def _of_denied_votes(replies: list[Message], elections: set[tuple[str, int]]) ->
         evidence = f"{denials_by_rivals} of {len(denials)} votes are denied by a candidate of the same term."
         return Cause(ELECTION, evidence, "Does each election draw a new random timeout?", "F2.Candidates.1.3")
     evidence = f"{len(denials)} of {counted(len(replies), 'vote')} are denied."
-    question = "Is voted_for cleared in a new term, and does an equally long log count as up-to-date?"
+    question = (
+        "Is voted_for cleared in a new term, and does an equally long log with the same last term count as up-to-date?"
+    )
     return Cause(ELECTION, evidence, question, "F2.RequestVote.2, F2.AllServers.2")
 
 
