@@ -9,6 +9,7 @@ file:
 from __future__ import annotations
 
 import math
+import re
 import socket
 from contextlib import ExitStack
 from typing import TYPE_CHECKING
@@ -18,6 +19,11 @@ from raft_threads.server.system.running_time import CLOCK
 
 if TYPE_CHECKING:  # encryption is an option: a Python without it runs all else
     import ssl
+
+# `ssl.VERIFY_X509_PARTIAL_CHAIN`, for which Python 3.9 has no name: a trusted certificate needs no trusted issuer.
+_PARTIAL_CHAIN = 0x80000
+# OpenSSL knows three names for such a block.
+_CERTIFICATE = re.compile(r"^-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----(.*?)^-----END ", re.DOTALL | re.MULTILINE)
 
 
 class OtherKey(OSError):
@@ -76,5 +82,18 @@ def _context(protocol: int, path: str) -> ssl.SSLContext:
     context.check_hostname = False  # the certificate identifies the cluster; Hello and Welcome name the server
     context.verify_mode = ssl.CERT_REQUIRED
     context.load_cert_chain(path)
-    context.load_verify_locations(path)
+    # The file may also have the certificate's issuer. To trust that one would admit all others that it has signed.
+    context.load_verify_locations(cadata=_first_certificate(path))
+    context.verify_flags |= _PARTIAL_CHAIN
     return context
+
+
+def _first_certificate(path: str) -> str:
+    """Return the first certificate in the file: the one that belongs to the key."""
+    import ssl
+
+    with open(path, encoding="ascii", errors="ignore") as file:  # only a BOM and comments are not ASCII
+        found = _CERTIFICATE.search(file.read())
+    if found is None:
+        raise ssl.SSLError(f"{path} does not contain a certificate")
+    return f"{ssl.PEM_HEADER}{found[1]}{ssl.PEM_FOOTER}\n"
