@@ -103,17 +103,21 @@ class FileStorage:
         """
         found = self._found
         try:
+            if found is None:
+                self._refuse_unless_new()
+            self._remove_leftovers()  # before any write, because they may have filled the disk
             self._rewrite_after_failure()
             if found is None:
                 self._set_up()
             elif found.format != FORMAT:
                 add_first_line(self._directory)
                 self._write_owner()
-            self._remove_leftovers()
             self._current_term, voted_for = self._load_term_and_vote()
             start = self._snapshots.load(self._current_term)
             entries, notes = self._log.load(self._current_term, start)
         except OSError as error:
+            if not isinstance(error, PermissionError):  # any other error may be that of an fsync
+                self._note_failure()
             raise StorageError(f"cannot read data directory {self._directory.path}: {reason(error)}") from error
         identity = None if found is None else found.identity
         return SavedState(self._current_term, voted_for, entries, notes, start, identity)
@@ -191,9 +195,12 @@ class FileStorage:
     def _fail(self, error: OSError) -> StorageError:
         """Refuse all further writes, and note the failure for the next start. Return the error."""
         self._failed = StorageError(f"cannot write to data directory {self._directory.path}: {reason(error)}")
+        self._note_failure()
+        return self._failed
+
+    def _note_failure(self) -> None:
         with contextlib.suppress(OSError):
             self._directory.append("failed", b"")
-        return self._failed
 
     # Starting
 
@@ -233,12 +240,15 @@ class FileStorage:
                     self._directory.rewrite(name)
             self._directory.remove("failed")
 
-    def _set_up(self) -> None:
-        """Make the files of a new server. `server` is the last one: without it, the server has not answered any RPC."""
+    def _refuse_unless_new(self) -> None:
+        """Raise StorageError if a directory without `server` has more than an interrupted first start leaves."""
         owner = self._directory / "server"
         for name, contents in (("log", (b"", NEW_LOG)), ("term_and_vote", (NEW_TERM_AND_VOTE,)), ("snapshot", ())):
             if self._directory.has(name) and self._contents(name) not in contents:
                 raise StorageError(f"{self._directory / name} exists but {owner} does not; {EMPTY_IF_NEW}")
+
+    def _set_up(self) -> None:
+        """Make the files of a new server. `server` is the last one: without it, the server has not answered any RPC."""
         self._durably(lambda: self._directory.replace("log", [NEW_LOG]))
         self._durably(lambda: self._directory.replace("term_and_vote", [NEW_TERM_AND_VOTE]))
         self._write_owner()
@@ -247,9 +257,9 @@ class FileStorage:
         self._durably(lambda: self._directory.replace("server", [format_owner(self._owner)]))
 
     def _remove_leftovers(self) -> None:
-        """Remove incomplete new files that a crash has left."""
+        """Remove incomplete new files that a crash or a failed write has left."""
         self._snapshots.remove_leftovers()
-        for name in ("server", "term_and_vote", "log"):
+        for name in FILES:
             self._directory.remove(name + ".new")
 
     def _load_term_and_vote(self) -> tuple[int, Optional[str]]:
