@@ -2,13 +2,20 @@
 
 from __future__ import annotations
 
-import pytest
-from doubles import PATIENCE, Background, Bench, Waits, agree, silent
-from drawing import append_entries, entries_of
+from pathlib import Path
 
-from raft_threads.messages import AppendEntriesReply, Reply, Request, RequestVote, RequestVoteReply
+import pytest
+from doubles import NEVER, PATIENCE, Background, Bench, Waits, agree, silent
+from drawing import append_entries, entries_of
+from processes import wait_until
+from raw_sockets import free_addresses
+from snapshots import saved_in
+
+from raft_threads import replication
+from raft_threads.messages import AppendEntries, AppendEntriesReply, Reply, Request, RequestVote, RequestVoteReply
 from raft_threads.server.events import events
 from raft_threads.server.network.transport import RequestRefused
+from raft_threads.server.process.raft_server import KeyValueServer
 from raft_threads.server.storage.interface import SavedState
 
 
@@ -162,3 +169,24 @@ def test_a_server_goes_on_with_what_its_disk_holds() -> None:
         assert (status.term, status.role, status.last_log_index, status.commit_index) == (4, "follower", 2, 0)
         assert bench.transport.deliver("n2", RequestVote(4, "n2", 9, 9)) == RequestVoteReply(4, False)
         assert bench.transport.deliver("n3", RequestVote(4, "n3", 9, 9)) == RequestVoteReply(4, True)
+
+
+def test_a_follower_saves_its_term_before_a_snapshot_of_that_term_replaces_the_old_one(tmp_path: Path) -> None:
+    """§7: a snapshot with a later term than the saved one counts as damaged.
+
+    A handler that finds the disk in use waits for it. Meanwhile the server applies the request's entries, and the
+    snapshot thread may get the disk first. Here the test is that handler, and never gets it.
+    """
+    first = append_entries(1, term=1, leader_id="n2", leader_commit=1)
+    second = AppendEntries(2, "n3", 1, 1, tuple(entries_of(2, first_index=2)), 2)
+    with KeyValueServer("n1", free_addresses("n1", "n2", "n3"), tmp_path, timing=NEVER) as server:
+        node = server.node
+        with node.monitor.lock:
+            replication.handle_append_entries(node.state, first)
+            node.monitor.react()
+            node.disk.save()
+            replication.handle_append_entries(node.state, second)
+            node.monitor.react()
+        wait_until(lambda: node.status().last_applied == 2, "n1 does not apply the entries")
+        assert node.take_snapshot(PATIENCE).last_included_term == 2
+    assert saved_in(tmp_path).current_term == 2
