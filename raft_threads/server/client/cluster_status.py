@@ -106,7 +106,10 @@ class ClusterStatus:
             return f"the server at {report.address} is {report.status.id}, not {report.id}; correct --cluster"
         if report.status.role == "stopped":
             return f"{report.id} has stopped after a failure; its log says why"
-        add_it = f"{report.id} is not a member yet; add it with `members add {report.id}={report.address}`"
+        add_it = (
+            f"{report.id} is not a member yet; if the cluster has never used this id, add it with "
+            f"`members add {report.id}={report.address}`"
+        )
         if members and report.id not in members:
             return add_it
         if not members and report.address in self._without_members and _waits_to_be_added(report):

@@ -9,7 +9,8 @@ from numbers import Real
 from raft_threads.entry_format import check_size
 from raft_threads.server.network.addresses import Address
 
-# Locks and sockets reject very long timeouts. These 40 days are within the limit on every system.
+# Locks reject very long timeouts. These 40 days are within their limit on every system, but not within that of Windows'
+# sockets, which is 24.8 days.
 LONGEST_TIMEOUT = 40 * 24 * 3600.0
 
 

@@ -30,9 +30,10 @@ class Transport(Protocol):
         """Use `addresses` (`host:port`) for the servers of the latest configuration (§6). Never blocks."""
 
     def call(self, peer: str, request: Request, timeout: float) -> Reply:
-        """Send `request` to `peer`; return its reply. Raises PeerDidNotAnswer after `timeout` seconds at most.
+        """Send `request` to `peer`; return its reply. Raises PeerDidNotAnswer after `timeout` seconds.
 
-        If there is no connection yet, opening one has time of its own: two or three times as much.
+        A large message gets more time. If there is no connection yet, opening one has time of its own: two or three
+        times as much.
 
         Two threads for each peer call this, without the node's lock. No call waits for another.
         """

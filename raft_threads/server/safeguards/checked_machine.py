@@ -207,7 +207,8 @@ class CheckedMachine:
         """Replace the state. Raises ValueError for an invalid record.
 
         A `restore` that first calls `check` finds no records left, and the server would continue with an empty state.
-        One that reads in batches also asks again after the end, but loses nothing. `capture` tells them apart.
+        One that reads in batches also asks again after the end, but loses nothing. `capture` tells them apart only if
+        the empty state is shorter than the records, so we miss the mistake in a state of fixed size.
         """
         if "restore" in self._missing and self._has_state_of(records):
             return  # a machine without state has nothing to restore

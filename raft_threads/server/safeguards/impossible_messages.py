@@ -25,7 +25,8 @@ class SafetyViolation(Exception):
 def refuse_the_impossible(state: State, request: Request) -> None:
     """Raise SafetyViolation for a request that no server of our cluster can send (Fig. 3).
 
-    Its term is impossible, or there would be two leaders in our term, or it would replace committed entries.
+    Its term is impossible, or it claims to lead the term that we lead, or it would replace committed entries. Only a
+    leader notices a second leader: a follower accepts both.
     """
     if request.term > state.current_term + MOST_TERMS_AHEAD:
         raise SafetyViolation(f"term {request.term} is impossibly far ahead of ours, {state.current_term}")

@@ -114,7 +114,8 @@ class LogFile:
     def _cut_torn_tail(self, found: FoundLog, rest: bytes) -> list[str]:
         """Cut off an incomplete last line: the server never acknowledged that entry. Refuse any other damage.
 
-        Keep the line in another file, because damage to the last newline looks the same.
+        Keep the line in another file, because some damage looks the same: to the last newline, or to a last command
+        that has a NUL byte of its own.
         """
         where = f"{self._path} line {len(found.entries) + 2}"
         tail = found.damaged_line + rest
