@@ -36,10 +36,13 @@ class Directory:
     The simulator replaces the single steps, and so has the same files in memory (`learn/simulation/disk.py`).
     """
 
+    # From then on, what the files seem to contain may only be in the page cache.
+    a_sync_has_failed = False
+
     def __init__(self, path: Path, sync: Callable[[int], None]) -> None:
         """Use the directory `path`. `sync` waits until a file descriptor's data is on disk."""
         self.path = path
-        self.sync_file = sync
+        self._sync_descriptor = sync
         self._lock: Optional[DirectoryLock] = None
         # The files that are open for writing, by descriptor: the path of each, and which file was there.
         self._descriptors: dict[int, tuple[str, os.stat_result]] = {}
@@ -173,6 +176,14 @@ class Directory:
         """Remove the file `name`, if it is there."""
         if os.path.exists(self / name):
             os.unlink(self / name)
+
+    def sync_file(self, descriptor: int) -> None:
+        """Wait until the data of an open file is on disk."""
+        try:
+            self._sync_descriptor(descriptor)
+        except OSError:
+            self.a_sync_has_failed = True
+            raise
 
     def sync(self) -> None:
         """Sync the directory: the names of its files survive a crash. Windows can't do that."""

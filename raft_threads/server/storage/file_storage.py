@@ -116,7 +116,7 @@ class FileStorage:
             start = self._snapshots.load(self._current_term)
             entries, notes = self._log.load(self._current_term, start)
         except OSError as error:
-            if not isinstance(error, PermissionError):  # any other error may be that of an fsync
+            if self._directory.a_sync_has_failed:
                 self._note_failure()
             raise StorageError(f"cannot read data directory {self._directory.path}: {reason(error)}") from error
         identity = None if found is None else found.identity
