@@ -1,7 +1,7 @@
 """Lets only programs with the cluster's key file connect: Raft trusts its members (§3).
 
-Both sides of a TLS connection show the same certificate, and accept no other. All servers and clients use the same
-file:
+Both sides of a TLS connection show the same certificate. They accept no other, unless it was signed with the cluster's
+own key. All servers and clients use the same file:
 
     openssl req -x509 -newkey rsa:2048 -nodes -days 3650 -subj /CN=raft -keyout raft.pem -out raft.pem
 """
@@ -96,4 +96,4 @@ def _first_certificate(path: str) -> str:
         found = _CERTIFICATE.search(file.read())
     if found is None:
         raise ssl.SSLError(f"{path} does not contain a certificate")
-    return f"{ssl.PEM_HEADER}{found[1]}{ssl.PEM_FOOTER}\n"
+    return "\n".join([ssl.PEM_HEADER, *found[1].split(), ssl.PEM_FOOTER, ""])
