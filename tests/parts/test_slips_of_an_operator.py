@@ -153,7 +153,7 @@ def test_a_member_at_all_addresses_gets_its_own_by_a_restart_as_advised_and_no_m
             client.execute(b"count")
             if others:  # as `members remove` of earlier releases stored it
                 n1.node.change_members((*n1.node.members().members, Member("n2", str(cluster["n2"]))), PATIENCE)
-            with pytest.raises(NotExecuted, match="restart it with that address in --cluster, and with --listen"):
+            with pytest.raises(NotExecuted, match="restart it with n1=HOST:PORT in --cluster, and with --listen"):
                 client.change_members(Change.ADD, lines[-1:])
         with RaftServer("n1", {"n1": cluster["n1"]}, tmp_path / "n1", Counter(), timing=NEVER) as n1:
             n1.node.expire_election_timer()
@@ -347,17 +347,21 @@ def test_a_server_stops_when_its_files_are_deleted(tmp_path, monkeypatch, slip):
 
 
 @needs_to_replace_open_files
-@pytest.mark.parametrize("renamed", ["raft/n1", "raft"])
-def test_a_renamed_directory_that_is_moved_back_as_advised_has_every_write(tmp_path, monkeypatch, renamed):
+@pytest.mark.parametrize("renamed, is_idle", [("raft/n1", True), ("raft", True), ("raft", False)])
+def test_a_renamed_directory_that_is_moved_back_as_advised_has_every_write(tmp_path, monkeypatch, renamed, is_idle):
     """Also the one that the server acknowledged after the rename, before it noticed."""
     monkeypatch.setattr("raft_threads.server.process.directory_thread._CHECK_EVERY", 1000)
     with serving(tmp_path / "raft" / "n1") as (server, client):
         client.execute(b"count")
         (tmp_path / renamed).rename(tmp_path / "elsewhere")
         assert client.execute(b"count") == b"2"
-        monkeypatch.setattr("raft_threads.server.process.directory_thread._CHECK_EVERY", 0.01)
-        with server.node.monitor.lock:
-            server.node.monitor.react()
+        if is_idle:
+            monkeypatch.setattr("raft_threads.server.process.directory_thread._CHECK_EVERY", 0.01)
+            with server.node.monitor.lock:
+                server.node.monitor.react()
+        else:
+            with pytest.raises((NotExecuted, OutcomeUnknown)):
+                server.node.take_snapshot(PATIENCE)
         assert re.search("only renamed .* move it back .* Otherwise .* new id", str(failure_of(server.node)))
 
     (tmp_path / "elsewhere").rename(tmp_path / renamed)

@@ -108,5 +108,5 @@ def refuse_other_cluster(server: str, ours: ClusterIdentity, hello: Hello) -> No
                 text = f"if {hello.sender} {UPGRADE_ADVICE}. Otherwise {text}"
             raise WrongSender(hello.sender, text)
     elif ours.first_servers and theirs.first_servers and set(ours.first_servers) != set(theirs.first_servers):
-        both = f"{', '.join(theirs.first_servers)}, {server} with {', '.join(ours.first_servers)}"
+        both = f"{', '.join(theirs.first_servers)}, but {server} with {', '.join(ours.first_servers)}"
         raise WrongSender(hello.sender, f"{hello.sender} began with the servers {both}; {ONE_CLUSTER_ADVICE}")

@@ -42,8 +42,8 @@ def with_added(present: Members, added: Members) -> Members:
         if member.address and parse_address(member.address).is_everywhere:
             raise NotExecuted(
                 f"other servers can't connect to {member.id} at {member.address}; first give it an address of its own: "
-                f"restart it with that address in --cluster, and with --listen {member.address}; if another server "
-                f"leads then, use `transfer {member.id}`"
+                f"restart it with {member.id}=HOST:PORT in --cluster, and with --listen {member.address}; if another "
+                f"server leads then, use `transfer {member.id}`"
             )
     for member in added:
         if member.id in {each.id for each in present}:

@@ -9,9 +9,8 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import BinaryIO, Callable, Optional, Union
 
-from raft_threads.server.events.sentences import SECTION_ON_REPLACING
 from raft_threads.server.storage.directory_lock import DirectoryLock
-from raft_threads.server.storage.interface import EMPTY_IF_NEW, REJOIN, StorageError
+from raft_threads.server.storage.interface import EMPTY_IF_NEW, MOVE_BACK, REJOIN, StorageError
 from raft_threads.server.system.platforms import BINARY, OPENS_DIRECTORIES, open_unchanging, replace, write_at
 from raft_threads.server.system.platforms import sync_file as sync_file
 
@@ -22,11 +21,7 @@ CANNOT_SYNC = (
     "use a --data-dir on a local disk"
 )
 _GONE = "was deleted or moved while the server ran, or replaced by a copy"
-# Open files follow a rename, so they have every write. But if something has taken their place, that may have some.
-_MISSING = (
-    f"{_GONE}; if it, or a folder above it, was only renamed within one file system, nothing is lost: move it back "
-    f"before the server starts again. Otherwise the server needs a new id: see {SECTION_ON_REPLACING}"
-)
+# To move the old files back would not be safe here: the new ones may have got a vote.
 _REPLACED = f"{_GONE}; {REJOIN}"
 
 
@@ -117,7 +112,7 @@ class Directory:
             try:
                 found = path.stat()
             except (FileNotFoundError, NotADirectoryError) as error:
-                raise StorageError(f"{path} {_MISSING}") from error
+                raise StorageError(f"{path} {_GONE}; {MOVE_BACK}") from error
             except OSError:  # it may still be there, and a write will tell
                 continue
             if path == self.path and self._lock is not None and not self._lock.is_on(found):

@@ -23,6 +23,7 @@ from raft_threads.server.storage.durable_files import Directory, reason, sync_fi
 from raft_threads.server.storage.earlier_releases import add_first_line
 from raft_threads.server.storage.interface import (
     EMPTY_IF_NEW,
+    MOVE_BACK,
     REJOIN,
     RESTORE_OR_REJOIN,
     CheckRecords,
@@ -61,6 +62,11 @@ def fixed_path(directory: AnyPath) -> Path:
         return path.resolve() if os.path.exists(path) else path.absolute()
     except OSError as error:  # the current directory was deleted
         raise StorageError(f"cannot use data directory {path}: {reason(error)}") from error
+
+
+def _explain(error: OSError) -> str:
+    """Return why a running server can't use a file. It may need one before it has noticed that they were moved."""
+    return f"{reason(error)}; {MOVE_BACK}" if isinstance(error, FileNotFoundError) else reason(error)
 
 
 class FileStorage:
@@ -168,7 +174,7 @@ class FileStorage:
         try:
             return self._snapshots.open()
         except OSError as error:
-            raise StorageError(f"cannot read the snapshot in {self._directory.path}: {reason(error)}") from error
+            raise StorageError(f"cannot read the snapshot in {self._directory.path}: {_explain(error)}") from error
 
     def descriptors(self) -> list[int]:
         """Return those that a forked child must not keep."""
@@ -194,7 +200,7 @@ class FileStorage:
 
     def _fail(self, error: OSError) -> StorageError:
         """Refuse all further writes, and note the failure for the next start. Return the error."""
-        self._failed = StorageError(f"cannot write to data directory {self._directory.path}: {reason(error)}")
+        self._failed = StorageError(f"cannot write to data directory {self._directory.path}: {_explain(error)}")
         self._note_failure()
         return self._failed
 

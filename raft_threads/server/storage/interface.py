@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Callable, NamedTuple, Optional, Protocol
 
 from raft_threads.log import LogEntry, SnapshotMetadata
-from raft_threads.server.events.sentences import HOW_TO_REPLACE
+from raft_threads.server.events.sentences import HOW_TO_REPLACE, SECTION_ON_REPLACING
 from raft_threads.state import Unsaved
 
 REJOIN = f"replace the server: {HOW_TO_REPLACE}"
@@ -23,6 +23,11 @@ RESTORE_OR_REJOIN = (
 EMPTY_IF_NEW = (
     "check that this is the right directory; use an empty --data-dir if this server is new; otherwise "
     f"{RESTORE_OR_REJOIN}"
+)
+# For files that are missing while the server runs. Open files follow a rename, so they have every write.
+MOVE_BACK = (
+    "if it, or a folder above it, was only renamed within one file system, nothing is lost: move it back before the "
+    f"server starts again. Otherwise the server needs a new id: see {SECTION_ON_REPLACING}"
 )
 # The old directory remembers --join, and a server that lists only itself would start a cluster of its own. A server
 # that runs on meanwhile would acknowledge the first leader's entries, and then lose them with its directory.
