@@ -17,6 +17,21 @@ KEY = ["--key-file", str(Path(__file__).parents[1] / "helpers" / "cluster.pem")]
 NAME = ["--cluster-name", "mine"]
 
 
+SERVE_AS_IF_ON_A_NETWORK = """
+from raft_threads.__main__ import main
+from raft_threads.server.process import serve
+serve.is_loopback = lambda host: False
+raise SystemExit(main())
+"""
+
+
+@pytest.fixture
+def on_a_network(monkeypatch):
+    """Let `serve` believe that other machines can connect to it."""
+    monkeypatch.setattr("raft_threads.learn.clusters.process_cluster.PROGRAM", ["-c", SERVE_AS_IF_ON_A_NETWORK])
+
+
+@pytest.mark.usefixtures("on_a_network")
 def test_serve_answers_only_commands_with_its_key_file_and_its_name(tmp_path, say):
     cluster = free_addresses("n1")
     where = ["--cluster", format_cluster(cluster)]
@@ -29,6 +44,8 @@ def test_serve_answers_only_commands_with_its_key_file_and_its_name(tmp_path, sa
         assert say("get", *options, "x") == (0, "ours\n", "")
         for command in (["members", *options, "list"], ["members", "list", *options], ["snapshot", *options]):
             assert say(*command).code == 0, command
+        assert "n9" in say("transfer", *options, "n9").err
+    assert not [line for line in server.lines if "anyone who can connect" in line]
 
 
 def test_serve_times_out_campaigns_and_compacts_as_its_options_say(tmp_path, say):
@@ -44,7 +61,8 @@ def test_serve_times_out_campaigns_and_compacts_as_its_options_say(tmp_path, say
         server.wait_for_line("takes a snapshot")
 
 
-def test_serve_waits_to_be_added_and_logs_only_what_its_options_say(tmp_path, say):
+@pytest.mark.usefixtures("on_a_network")
+def test_serve_waits_to_be_added_and_logs_only_its_warning_that_it_has_no_key(tmp_path, say):
     cluster = free_addresses("n1")
 
     def notes():
@@ -52,7 +70,8 @@ def test_serve_waits_to_be_added_and_logs_only_what_its_options_say(tmp_path, sa
 
     with ServeProcess("n1", cluster, tmp_path, "--join", "--log-level", "warning") as server:
         wait_until(lambda: "n1 is not a member yet" in notes(), "n1 does not wait to be added")
-    assert server.lines == []
+        warning = server.wait_for_line("anyone who can connect .* use --key-file")
+    assert server.lines == [warning]
 
 
 # It replaces the system's calls before our code is loaded, and prints those that found the write in the file `log`.
