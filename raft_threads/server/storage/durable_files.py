@@ -21,7 +21,7 @@ CANNOT_SYNC = (
     "use a --data-dir on a local disk"
 )
 _GONE = "was deleted or moved while the server ran, or replaced by a copy"
-# To move the old files back would not be safe here: the new ones may have got a vote.
+# To move the old files back would not be safe here: the new ones may have got a vote, or entries.
 _REPLACED = f"{_GONE}; {REJOIN}"
 
 

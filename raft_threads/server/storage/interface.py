@@ -26,8 +26,9 @@ EMPTY_IF_NEW = (
 )
 # For files that are missing while the server runs. Open files follow a rename, so they have every write.
 MOVE_BACK = (
-    "if it, or a folder above it, was only renamed within one file system, nothing is lost: move it back before the "
-    f"server starts again. Otherwise the server needs a new id: see {SECTION_ON_REPLACING}"
+    "if it, or a folder above it, was only renamed within one file system, and nothing has taken its place, no write "
+    "is lost: move it back before the server starts again. Otherwise the server needs a new id: see "
+    f"{SECTION_ON_REPLACING}"
 )
 # The old directory remembers --join, and a server that lists only itself would start a cluster of its own. A server
 # that runs on meanwhile would acknowledge the first leader's entries, and then lose them with its directory.

@@ -68,7 +68,7 @@ class LogFile:
         """Replace all entries by `entries`, which follow the one at `prev_log_index`; atomically."""
         self.close()  # Windows does not replace an open file
         self._directory.replace(NAME, log_lines(prev_log_index, prev_log_term, entries))
-        self._open()
+        self._descriptor = self._directory.open(NAME)
         self._note(prev_log_index, prev_log_term, entries)
 
     def close(self) -> None:
