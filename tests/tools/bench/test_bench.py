@@ -249,6 +249,8 @@ def test_a_peer_that_does_not_answer_is_given_up_and_named(tmp_path: Path, monke
 # It notes its settings, leads if it is asked first, and answers each command at once.
 STAND_IN_FOR_PYSYNCOBJ = """
 import pathlib, queue, threading
+from raft_threads.learn.bench import rounds
+rounds.PROC = pathlib.Path("nowhere")  # Wine shows Linux's /proc, which has other ids for processes
 SyncObjConf = dict
 def replicated(method):
     return lambda store, key, value, callback: store.answers.put(callback)
