@@ -138,7 +138,9 @@ def test_a_client_learns_the_id_of_a_cluster_that_has_none_yet() -> None:
         address = n1.address
     with Server("b2", "n1", "n1", address=address), client:
         with pytest.raises(
-            NotExecuted, match="^n1 at .* has lost its data and started a new cluster.* make a new client"
+            NotExecuted,
+            match="^n1 at .* has lost its data and started a new cluster, or another cluster's server has its address "
+            "now; check that address and the server's --data-dir first. If they are right, make a new client",
         ):
             client.put("x", "1")
 

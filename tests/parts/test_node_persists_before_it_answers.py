@@ -12,7 +12,7 @@ from raw_sockets import free_addresses
 from snapshots import saved_in
 
 from raft_threads import replication
-from raft_threads.messages import AppendEntries, AppendEntriesReply, Reply, Request, RequestVote, RequestVoteReply
+from raft_threads.messages import AppendEntriesReply, Reply, Request, RequestVote, RequestVoteReply
 from raft_threads.server.events import events
 from raft_threads.server.network.transport import RequestRefused
 from raft_threads.server.process.raft_server import KeyValueServer
@@ -178,7 +178,7 @@ def test_a_follower_saves_its_term_before_a_snapshot_of_that_term_replaces_the_o
     snapshot thread may get the disk first. Here the test is that handler, and never gets it.
     """
     first = append_entries(1, term=1, leader_id="n2", leader_commit=1)
-    second = AppendEntries(2, "n3", 1, 1, tuple(entries_of(2, first_index=2)), 2)
+    second = append_entries(2, term=2, prev=(1, 1), leader_id="n3", leader_commit=2)
     with KeyValueServer("n1", free_addresses("n1", "n2", "n3"), tmp_path, timing=NEVER) as server:
         node = server.node
         with node.monitor.lock:

@@ -31,7 +31,7 @@ class Directory:
     The simulator replaces the single steps, and so has the same files in memory (`learn/simulation/disk.py`).
     """
 
-    # From then on, what the files seem to contain may only be in the page cache.
+    # If one has, what the files seem to contain may only be in the page cache.
     a_sync_has_failed = False
 
     def __init__(self, path: Path, sync: Callable[[int], None]) -> None:

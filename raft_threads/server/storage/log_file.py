@@ -34,7 +34,7 @@ class LogFile:
 
         Raises StorageError, with file and line, if saved entries are damaged or lost.
         """
-        self._open()
+        self._open_at_start()
         try:
             with self._directory.read(NAME) as lines:
                 found = read_log(lines, current_term)
@@ -81,7 +81,8 @@ class LogFile:
     def _path(self) -> str:
         return self._directory / NAME
 
-    def _open(self) -> None:
+    def _open_at_start(self) -> None:
+        """Open the saved log. Later, a missing one needs other advice, because its directory may have been renamed."""
         try:
             self._descriptor = self._directory.open(NAME)
         except FileNotFoundError as error:
