@@ -71,7 +71,8 @@ def test_serve_waits_to_be_added_and_logs_only_its_warning_that_it_has_no_key(tm
     with ServeProcess("n1", cluster, tmp_path, "--join", "--log-level", "warning") as server:
         wait_until(lambda: "n1 is not a member yet" in notes(), "n1 does not wait to be added")
         warning = server.wait_for_line("anyone who can connect .* use --key-file")
-    assert server.lines == [warning]
+    # Under a hard limit such as `ulimit -n 1024`, it also warns of its connections.
+    assert [line for line in server.lines if "connections at a time" not in line] == [warning]
 
 
 # It replaces the system's calls before our code is loaded, and prints those that found the write in the file `log`.
