@@ -48,6 +48,15 @@ def test_serve_answers_only_commands_with_its_key_file_and_its_name(tmp_path, sa
     assert not [line for line in server.lines if "anyone who can connect" in line]
 
 
+def test_serve_rejects_a_directory_of_another_cluster_name(tmp_path):
+    cluster = free_addresses("n1")
+    with ServeProcess("n1", cluster, tmp_path, *NAME) as server:
+        server.wait_until_it_serves()
+    with ServeProcess("n1", cluster, tmp_path, "--cluster-name", "yours") as server:
+        assert "of cluster mine, not to n1 of yours" in server.wait_for_line("belongs to server n1| serves at ")
+        assert server.exit_code() == 1
+
+
 def test_serve_times_out_campaigns_and_compacts_as_its_options_say(tmp_path, say):
     """A slow machine only makes the election later."""
     cluster = free_addresses("n1")
