@@ -69,7 +69,10 @@ class SnapshotMetadata:
 
 
 class Log:
-    """`log[]` of Fig. 2. It is plain data: threads that share it need a lock."""
+    """`log[]` of Fig. 2. It is plain data: threads that share it need a lock.
+
+    The figure's `log[N]` is `entry_at(N)` here, and `all_entries()` lists the entries.
+    """
 
     def __init__(self, entries: Iterable[LogEntry] = (), start: SnapshotMetadata = SnapshotMetadata()) -> None:
         """Make a log of `entries`, which were read from disk. They follow the snapshot that `start` describes."""

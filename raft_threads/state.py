@@ -27,6 +27,8 @@ class State:
     servers: InitVar[Iterable[str]] = ()
 
     # Persistent state on all servers (on disk before the server responds to RPCs)
+    # A server that forgot its vote could vote twice in a term. One that forgot an entry that it has acknowledged could
+    # lose a committed command.
     current_term: int = 0
     voted_for: Optional[str] = None
     log: Log = field(default_factory=Log)

@@ -1,7 +1,8 @@
 """Judges a follower that commits an entry before any leader does (AppendEntries, rule 5).
 
 Many programs print a line where they save their state. A leader that raises its commit_index saves nothing, so its
-commits have no line. Then the follower is right if a majority stores the entry.
+commits have no line. An entry that a majority stores need not be committed (Fig. 8), but the lines can't tell, so the
+follower then gets the benefit of the doubt.
 """
 
 from __future__ import annotations

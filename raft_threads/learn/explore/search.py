@@ -54,7 +54,7 @@ class Search:
         self.is_complete = False
         # All runs of so many steps have been tried within the last bounds.
         self.depth = 0
-        # Whether an entry is committed in any state so far. If not, safety holds trivially.
+        # Whether an entry is committed in any state so far. Election Safety can be violated even if none is.
         self.has_committed = False
 
     def within_each(self, all_bounds: Iterable[Bounds]) -> Optional[Run]:

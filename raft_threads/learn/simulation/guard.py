@@ -20,7 +20,7 @@ _CONSTANT = frozenset({"id", "__class__"})
 
 
 class WithoutTheLock(Exception):
-    """A server's thread read or changed the state without the lock."""
+    """A server's thread read the state without the lock."""
 
 
 class ForgottenWakeUp(Exception):
@@ -30,7 +30,7 @@ class ForgottenWakeUp(Exception):
 class Guard:
     """Ends the simulation at such a mistake in one server.
 
-    It watches the server's lock. While the lock is free, it also watches each access to the state.
+    It watches the server's lock. While the lock is free, it also notices reads of the state, but not assignments.
     """
 
     def __init__(
