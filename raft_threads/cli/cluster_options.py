@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import argparse
+import os
 from contextlib import suppress
-from pathlib import Path
 from typing import Any, Optional, Union
 
 from raft_threads.cli.hints import page_in_help
@@ -73,7 +73,7 @@ def parse_key(path: str) -> ClusterKey:
         code = getattr(error, "reason", None)  # OpenSSL has none for a key or a certificate that it can't read at all
         if code:
             reason = f"OpenSSL rejects it ({code}); the key must belong to the first certificate, and be long enough"
-        elif _has_encrypted_key_and_certificate(Path(path)):  # after a prompt, any failure is "Invalid argument"
+        elif _has_encrypted_key_and_certificate(path):  # after a prompt, any failure is "Invalid argument"
             reason = (
                 "its key needs a passphrase; either that was wrong or could not be asked for, or the key does not "
                 "belong to the first certificate"
@@ -85,13 +85,13 @@ def parse_key(path: str) -> ClusterKey:
         raise argparse.ArgumentTypeError(f"{path}: {reason}") from error
 
 
-def _has_encrypted_key_and_certificate(file: Path) -> bool:
-    """Return whether `file` has a key with a passphrase, and a certificate. Python's error doesn't say so."""
-    with suppress(OSError):
-        if file.is_file():  # opening a pipe again could block
-            text = file.read_bytes()
-            return b"ENCRYPTED" in text and b"CERTIFICATE-----" in text
-    return False
+def _has_encrypted_key_and_certificate(path: str) -> bool:
+    """Return whether the file has a key with a passphrase, and a certificate. Python's error doesn't say so."""
+    text = b""
+    if os.path.isfile(path):  # opening a pipe again could block
+        with suppress(OSError), open(path, "rb") as file:
+            text = file.read(1_000_000)  # a key file has a few kB, but a wrong file may be huge
+    return b"ENCRYPTED" in text and b"CERTIFICATE-----" in text
 
 
 def parse_name(text: str) -> str:
