@@ -24,7 +24,8 @@ from raft_threads.state_machine import append_command, increment_command
 RELEASED = Path(__file__).resolve().parent.parent / "released"
 BEFORE_A_SNAPSHOT, FORMAT_2, FORMAT_3 = "format-2-before-a-snapshot", "format-2", "format-3"
 LATER_RELEASES = (
-    "0.4.0 0.5.0 0.6.0 0.7.0 0.7.1 0.7.2 0.8.0 0.8.1 0.8.2 0.8.3 0.8.4 0.8.5 0.8.6 0.8.7 0.8.8 0.8.9 0.8.10 0.8.11"
+    "0.4.0 0.5.0 0.6.0 0.7.0 0.7.1 0.7.2 "
+    "0.8.0 0.8.1 0.8.2 0.8.3 0.8.4 0.8.5 0.8.6 0.8.7 0.8.8 0.8.9 0.8.10 0.8.11 0.8.12"
 ).split()
 OF_LATER_RELEASES = [f"format-3-of-{version}" for version in LATER_RELEASES]
 DIRECTORIES = [BEFORE_A_SNAPSHOT, FORMAT_2, FORMAT_3, *OF_LATER_RELEASES]
