@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import sys
 import threading
 import traceback
@@ -17,6 +18,9 @@ from raft_threads.server.system.platforms import LONGEST_WAIT
 
 # After how many seconds `stop` checks whether the server is in turn waiting for its caller.
 _DEADLOCK_CHECK_AFTER = 1.0
+# Held while the garbage collector is paused, or one caller could end another's pause. It is an RLock because a signal
+# handler may call `stop` meanwhile.
+_PAUSING_COLLECTOR = threading.RLock()
 
 
 class Stopper:
@@ -98,6 +102,10 @@ def _modules_in(innermost: FrameType) -> set[str]:
     return {frame.f_globals.get("__name__", "") for frame, _ in traceback.walk_stack(innermost)}
 
 
+def _is_logging(innermost: FrameType) -> bool:
+    return "logging" in _modules_in(innermost)
+
+
 def _is_a_server_in_stop(innermost: FrameType) -> bool:
     """Return whether a thread belongs to a server, and is in the middle of `stop`."""
     is_in_stop = any(frame.f_code is Stopper.stop.__code__ for frame, _ in traceback.walk_stack(innermost))
@@ -111,7 +119,23 @@ def _may_be_waited_for() -> bool:
     in `stop`.
     """
     ours = sys._getframe()
-    others = [frame for thread, frame in sys._current_frames().items() if thread != threading.get_ident()]
-    both_log = "logging" in _modules_in(ours) and any("logging" in _modules_in(frame) for frame in others)
-    both_stop = _is_a_server_in_stop(ours) and any(map(_is_a_server_in_stop, others))
+    both_log = _is_logging(ours) and _any_other_thread(_is_logging)
+    both_stop = _is_a_server_in_stop(ours) and _any_other_thread(_is_a_server_in_stop)
     return both_log or both_stop
+
+
+def _any_other_thread(matches: Callable[[FrameType], bool]) -> bool:
+    """Return whether the innermost frame of another thread `matches`. Pause the garbage collector meanwhile.
+
+    In Python 3.11, reading a frame can start a collection, during which other threads run. `f_back` then crashes on a
+    frame that is gone, and `_current_frames` can deadlock (python/cpython#106883).
+    """
+    with _PAUSING_COLLECTOR:
+        was_enabled = gc.isenabled()
+        try:
+            gc.disable()
+            others = [frame for thread, frame in sys._current_frames().items() if thread != threading.get_ident()]
+            return any(map(matches, others))
+        finally:
+            if was_enabled:
+                gc.enable()
