@@ -6,9 +6,10 @@ import sys
 import threading
 from collections.abc import Hashable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager
-from typing import Callable
+from typing import Callable, Optional
 
 from raft_threads.learn.simulation.debuggers import is_at_a_prompt
+from raft_threads.learn.simulation.line_numbers import fill_in_lines
 from raft_threads.server.system.runtime import NoThreadLeft
 
 # The watchdog looks so often, in real seconds. It counts looks and not time, so Ctrl-Z is no endless loop.
@@ -19,6 +20,14 @@ _LOOKS_BEFORE_FRAMES = 6
 
 class DoesNotReturn(BaseException):
     """Raised inside of a function that runs and runs. No `except Exception` hides it."""
+
+
+def endless_loop_behind(error: BaseException) -> Optional[DoesNotReturn]:
+    """Return the DoesNotReturn that `error` is, or that has ended a server's thread and so caused it; or None."""
+    for each in (error, error.__cause__):
+        if isinstance(each, DoesNotReturn):
+            return each
+    return None
 
 
 def interrupt(thread: int, exception: type[BaseException]) -> None:
@@ -87,6 +96,8 @@ class Calls:
 
     def __exit__(self, *exception: object) -> None:
         self._running[threading.get_ident()].pop()
+        if DoesNotReturn in exception:
+            fill_in_lines(sys.exc_info()[1])
 
     def watched(self, timeout: float = 2.0, interval: float = INTERVAL) -> AbstractContextManager[None]:
         """During the block, raise DoesNotReturn in a call that has taken `timeout` seconds."""

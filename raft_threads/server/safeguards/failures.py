@@ -32,7 +32,11 @@ def of_thread(server: str, error: BaseException) -> Exception:
         return BdbQuit("the debugger has quit")
     if not isinstance(error, (StorageError, StateMachineError)):
         logger.error("%s: a thread failed", server, exc_info=error)
-    return error if isinstance(error, Exception) else RuntimeError(f"a thread raised {error!r}")
+    if isinstance(error, Exception):
+        return error
+    failure = RuntimeError(f"a thread raised {error!r}")
+    failure.__cause__ = error
+    return failure
 
 
 def as_raised(failure: Exception) -> Exception:

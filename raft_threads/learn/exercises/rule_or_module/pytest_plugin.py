@@ -27,7 +27,7 @@ from raft_threads.learn.exercises.rule_or_module.scratch_copy import exercise_in
 from raft_threads.learn.exercises.section_5.checked_calls import place_of
 from raft_threads.learn.exercises.section_5.watchdog import PATIENCE
 from raft_threads.learn.simulation.debuggers import stack_of
-from raft_threads.learn.simulation.watchdog import DoesNotReturn, ending_long_calls
+from raft_threads.learn.simulation.watchdog import DoesNotReturn, ending_long_calls, endless_loop_behind
 from raft_threads.state import State
 
 # `exercise check` sets this variable of the environment to the file from which it will read the `Results`.
@@ -118,10 +118,13 @@ class Results:
         """
         frames = traceback.extract_tb(call.excinfo.tb)
         in_test = [str(each.line) for each in frames if each.name.startswith("test_")]
+        loop = endless_loop_behind(call.excinfo.value)
+        if loop is not None:
+            frames = traceback.extract_tb(loop.__traceback__)
         in_rule = [f"your line {each.lineno}: {each.line}" for each in frames if each.filename == self._learners_file]
         reason = call.excinfo.exconly(tryshort=True).partition("\n")[0]
         reason = reason.removeprefix(f"{call.excinfo.type.__module__}.")
-        if isinstance(call.excinfo.value, DoesNotReturn):
+        if loop is not None:
             reason = "your function does not return"
         lines = [*in_test[:1], *in_rule[-1:], reason, *self._failed_lines]
         if not self._failures and self._called == node.nodeid:

@@ -14,6 +14,7 @@ from raft_threads.learn.exercises.section_5.schedules import SCHEDULES, Endless,
 from raft_threads.learn.rules import play_schedule
 from raft_threads.learn.rules.rule import Schedule
 from raft_threads.learn.simulation import run as simulation
+from raft_threads.learn.simulation.watchdog import endless_loop_behind
 from raft_threads.server.events.trace import Trace, read_trace
 from raft_threads.server.safeguards.impossible_messages import SafetyViolation
 
@@ -98,6 +99,8 @@ def trouble_of(error: Exception, trace: Trace) -> Trouble:
     lost = play_schedule.loss_in(error)
     if lost is not None:
         return Trouble(lost.property, lost.detail, trace)
+    if endless_loop_behind(error) is not None:  # `function_to_blame` finds out which
+        return Trouble("", "One of your functions does not return.", trace)
     place = traceback.extract_tb(error.__traceback__)[-1]  # in a function of a whole module
     return Trouble("", f"{place.filename}:{place.lineno}: in `{place.line}`, {type(error).__name__}: {error}", trace)
 
