@@ -1,0 +1,185 @@
+"""If an edited rule loops or is at a breakpoint, the demo says which server can't stop, and Ctrl-C then ends it."""
+
+import re
+import signal
+import sys
+import textwrap
+
+import pytest
+from terminals import Terminal
+
+# Only the first call of the rule is edited, so that one server is stuck, and the others go on.
+PROGRAM = """
+import fcntl, os, signal, sys, termios, threading, time
+from raft_threads import replication
+from raft_threads.cli.programs import main_of_demo
+from raft_threads.learn.demo import scenarios, stuck_servers
+from raft_threads.learn.simulation import scheduler
+from raft_threads.timing import Timing
+fcntl.ioctl(0, termios.TIOCSCTTY, 0)
+signal.signal(signal.SIGINT, signal.default_int_handler)
+stuck_servers._PATIENCE = scheduler.INTERRUPTED_WAIT = 0.5
+ours, is_first, has_begun = replication.advance_commit_index, threading.Lock(), threading.Event()
+def edited(state):
+    if is_due(state) and is_first.acquire(blocking=False):
+        has_begun.set()
+        keep_the_lock(state)
+    ours(state)
+def is_due(state):
+    return True
+def keep_the_lock(state):
+    os.write(1, f"<{state.id} loops>".encode())
+    for zero in iter(int, 1):
+        if not zero:
+            count = zero
+def as_election(play):
+    scenarios.SCENARIOS["election"] = scenarios.SCENARIOS["election"]._replace(play=play)
+def lone_leader(show):
+    cluster = show.prepare(["n1"], timing=Timing(600, 1200))
+    show.start(cluster)
+    cluster.time_out("n1")
+    return cluster
+replication.advance_commit_index = edited
+"""
+AT_A_BREAKPOINT = """
+def keep_the_lock(state):
+    breakpoint()
+    pass
+@as_election
+def play(show):
+    global stage
+    stage = show.stage
+    cluster = lone_leader(show)
+    has_begun.wait()
+    cluster.crash("n1")
+    stage.line("n1 is down")
+    while True:  # until Ctrl-C
+        time.sleep(0.01)
+"""
+LAST_WORD = "directory.\n"
+
+
+@pytest.fixture
+def demo(tmp_path, monkeypatch):
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
+
+    def start(*arguments, code=""):
+        program = f"{PROGRAM}{textwrap.dedent(code)}\nsys.exit(main_of_demo())"
+        (tmp_path / "edited.py").write_text(program, encoding="utf-8")
+        return Terminal([sys.executable, str(tmp_path / "edited.py"), *arguments, "--pace", "fast"])
+
+    return start
+
+
+def looping_server(terminal):
+    return re.search(r"<(\w+) loops>", terminal.read_until(" loops>"))[1]
+
+
+@pytest.mark.parametrize(
+    "scenario, number", [("story", signal.SIGINT), ("election", signal.SIGTERM), ("shell", signal.SIGINT)]
+)
+def test_after_the_message_a_signal_ends_the_demo(demo, scenario, number):
+    with demo(scenario, code="stuck_servers._PATIENCE = 2") as terminal:
+        server = looping_server(terminal)
+        terminal.interrupt_prompt(LAST_WORD)
+        terminal.send(number)
+        assert terminal.end() == 130
+    said = " ".join(terminal.text.split())
+    assert re.search(f"{server} can't stop.* endless loop, or at a breakpoint.* --clock virtual", said)
+    assert said.count(f"{server} can't stop") == 1 and terminal.text.endswith(LAST_WORD)
+
+
+def test_ctrl_c_ends_the_story_if_the_loop_begins_while_it_waits_for_a_write(demo):
+    code = """
+    from raft_threads.server.waiting_clients import Proposal
+    is_waiting = threading.Event()
+    def is_due(state):
+        return is_waiting.is_set()
+    def wait(proposal, timeout, wait=Proposal.wait):
+        with proposal._lock:
+            is_waiting.set()
+            return wait(proposal, timeout)
+    Proposal.wait = wait
+    """
+    with demo("story", code=code) as terminal:
+        server = looping_server(terminal)
+        terminal.interrupt_prompt(LAST_WORD)
+        terminal.send(signal.SIGINT)
+        assert terminal.end() == 130
+    assert f"{server} can't stop" in terminal.text
+
+
+def test_ctrl_c_ends_a_shell_that_cannot_crash_a_server(demo):
+    code = """
+    from raft_threads.learn.demo.shell import ClusterShell
+    def is_due(state):
+        return state.log.last_index == 2
+    def submit_and_crash(shell, server, crash=ClusterShell.do_crash):
+        "The shell itself would wait for the lock after a put."
+        shell._cluster.node(server).submit(b"x")
+        has_begun.wait()
+        crash(shell, server)
+    ClusterShell.do_crash = submit_and_crash
+    """
+    with demo("shell", "--servers", "1", code=code) as terminal:
+        terminal.read_until("raft> ")
+        terminal.type("crash n1")
+        assert "n1 can't stop" in terminal.read_until(LAST_WORD)
+        terminal.send(signal.SIGINT)
+        assert terminal.end() == 130
+
+
+def test_a_loop_that_begins_only_while_its_server_stops_is_noticed(demo):
+    code = """
+    node = None
+    def is_due(state):
+        return node is not None and node.monitor.stopping
+    @as_election
+    def play(show):
+        global node
+        cluster = lone_leader(show)
+        cluster.run_until(lambda: cluster.status_of("n1").commit_index, "n1 commits")
+        node, is_saving = cluster.node("n1"), threading.Event()
+        node.monitor.storage.save = lambda unsaved: (is_saving.set(), node.wait_until_stopping())
+        node.submit(b"x")
+        is_saving.wait()
+    """
+    with demo("election", code=code) as terminal:
+        assert "n1 can't stop" in terminal.read_until(LAST_WORD)
+        terminal.send(signal.SIGINT)
+        assert terminal.end() == 130
+
+
+def wait_for_prompt_and_message(terminal):
+    if "(Pdb) " not in terminal.read_until(LAST_WORD):
+        terminal.prompt()
+
+
+def test_after_a_breakpoint_the_held_lines_appear_and_ctrl_c_cleans_up_again(demo, tmp_path):
+    with demo("election", code=AT_A_BREAKPOINT) as terminal:
+        wait_for_prompt_and_message(terminal)
+        terminal.ask("stage.line('narration'.upper())")
+        assert terminal.ask("p state.id") == "'n1'\n" and "NARRATION" not in terminal.text
+        terminal.type("c")
+        assert "NARRATION" in terminal.read_until("n1 is down")
+        terminal.send(signal.SIGINT)
+        assert terminal.end() == 130
+    assert not list(tmp_path.glob("raft_threads-*"))
+
+
+def test_the_terminal_echoes_after_ctrl_c_at_a_breakpoint(demo):
+    termios = pytest.importorskip("termios")
+    pytest.importorskip("readline")  # which turns the echo off
+    with demo("election", code=AT_A_BREAKPOINT) as terminal:
+        wait_for_prompt_and_message(terminal)
+        terminal.send(signal.SIGINT)
+        assert terminal.end() == 130
+        assert termios.tcgetattr(terminal)[3] & termios.ECHO
+
+
+def test_with_the_virtual_clock_ctrl_c_shows_where_the_loop_is(demo):
+    with demo("election", "--clock", "virtual") as terminal:
+        looping_server(terminal)
+        terminal.interrupt_prompt("keeps running")
+        terminal.end()
+    assert re.search(r"edited\.py:\d+ in keep_the_lock", terminal.text)
