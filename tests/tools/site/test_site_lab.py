@@ -74,14 +74,27 @@ def recorded_page(page: Browser) -> Iterator[Browser]:
     page.call("Page.removeScriptToEvaluateOnNewDocument", **script)
 
 
-def test_a_reader_makes_two_leaders_and_puts_the_rule_back(recorded_page: Browser) -> None:
-    page = recorded_page
+def make_two_leaders(page: Browser) -> None:
     page.open(f"{page.home}embed.html#puzzle")
     for move in SOLUTION:
         page.until(f"document.querySelector('[data-move=\"{move}\"]:enabled')")
         page.click(f'[data-move="{move}"]')
     page.until("document.querySelector('.stage').dataset.lost == 'Election Safety'")
     page.until("document.querySelector('.question').textContent.includes('n3 voted twice in term 1')")
+
+
+def test_a_button_of_the_solved_puzzle_does_nothing_once_it_has_started_again(recorded_page: Browser) -> None:
+    """The button stays until the next frame is drawn."""
+    page = recorded_page
+    make_two_leaders(page)
+    page.ask("['again', 'putBack'].forEach((name) => document.querySelector(`.question [data-do=${name}]`).click())")
+    page.until("!document.querySelector('[data-do=putBack]')")
+    assert "Left out:" in page.ask("document.querySelector('.question').textContent")
+
+
+def test_a_reader_makes_two_leaders_and_puts_the_rule_back(recorded_page: Browser) -> None:
+    page = recorded_page
+    make_two_leaders(page)
     page.click("[data-do=putBack]")
     page.until("document.querySelector('.question').textContent.includes('n3 denies n2 its vote')")
 

@@ -51,6 +51,7 @@ export class Puzzle extends Stage {
   }
 
   putBack() {
+    if (!this.all.played[`${this.made} with the rule`]) return;
     this.isBack = true;
     this.playFrom(0);
   }
