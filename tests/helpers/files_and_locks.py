@@ -8,6 +8,7 @@ import builtins
 import io
 import os
 import sys
+import threading
 from functools import wraps
 from importlib import import_module
 from inspect import isfunction
@@ -38,7 +39,7 @@ found = []
 def is_held(lock):
     """Return whether this thread holds a real or a simulated lock."""
     if hasattr(lock, "owner"):
-        return lock.owner is not None and lock.owner is lock._scheduler.current
+        return lock.owner is not None and lock.owner.thread is threading.current_thread()
     return lock._is_owned()
 
 

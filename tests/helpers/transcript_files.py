@@ -58,7 +58,7 @@ def is_exercise(config):
 
 def file_of(item):
     """Return the file of a test. Its name lacks `test_`, or pytest would take it for a doctest."""
-    return item.path.parent / "transcripts" / f"{item.name.removeprefix('test_')}.txt"
+    return item.path.parent / "transcripts" / f"{item.originalname.removeprefix('test_')}.txt"
 
 
 def difference(file, text, is_complete):

@@ -7,7 +7,7 @@ import threading
 
 import files_and_locks
 import pytest
-from doubles import PATIENCE, Bench, Gate, agree, silent
+from doubles import PATIENCE, Background, Bench, Gate, agree, silent
 from transcript_files import is_exercise
 
 from raft_threads.messages import AppendEntriesReply, InstallSnapshot, InstallSnapshotReply
@@ -76,3 +76,11 @@ def test_the_tests_notice_a_file_that_our_code_uses_with_the_lock_held(cluster, 
         and found.startswith("open, from read_trace")
         and "SimulatedDirectory.write_at, from store_chunk" in found
     )
+
+
+def test_a_simulated_lock_counts_as_held_only_in_the_thread_that_has_it(cluster):
+    """If a rule loops, its thread keeps the lock and the baton, while the main thread writes the report."""
+    lock = cluster.node("n1").monitor.lock
+    with lock:
+        assert files_and_locks.is_held(lock)
+        assert not Background(lambda: files_and_locks.is_held(lock)).result()

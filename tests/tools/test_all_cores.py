@@ -105,6 +105,16 @@ def test_the_first_failure_or_an_exit_ends_the_other_processes(tmp_path: Path, s
     assert run(tmp_path, "-x").returncode == code and (tmp_path / "stopped").exists()
 
 
+@pytest.mark.parametrize("option", ["--ff", "--nf"])
+def test_the_failed_or_newest_file_runs_first_although_it_is_the_shortest(tmp_path: Path, option: str) -> None:
+    write(tmp_path, test_a=ENDLESS, test_b=ENDLESS, test_c="def test_fails(): assert False")
+    for name in ("test_a.py", "test_b.py"):
+        os.utime(tmp_path / name, (0, 0))
+    if option == "--ff":
+        run(tmp_path, "test_c.py")
+    assert "1 failed" in run(tmp_path, option, "-x").stdout
+
+
 def test_ctrl_c_ends_all_processes_quietly_after_their_fixtures(tmp_path: Path) -> None:
     write(tmp_path, test_a=ENDLESS, test_b="def test_meets(): open('meeting').read(); open('met', 'w').close()")
     pipes: dict[str, Any] = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}

@@ -71,6 +71,15 @@ def test_with_s_a_test_prints_its_transcript_and_line_ends_make_no_difference(pr
     assert code == 0 and text in output
 
 
+def test_a_repeated_test_has_the_same_transcript_each_time(project):
+    """pytest-repeat adds such a parameter."""
+    repeating = "def pytest_generate_tests(metafunc):\n"
+    repeating += "    metafunc.fixturenames.append('turn')\n    metafunc.parametrize('turn', [1, 2])\n"
+    (project / "repeating.py").write_text(repeating, encoding="utf-8")
+    code, output = run(project, "test_an_election", "-p", "repeating")
+    assert code == 0 and "2 passed" in output
+
+
 def test_a_change_that_no_assertion_notices_is_a_short_diff_until_the_transcript_is_written_again(project):
     edit(project / "raft_threads" / "replication.py", *NO_HINT)
     code, output = run(project, "test_a_new_leader_repairs_a_log")
