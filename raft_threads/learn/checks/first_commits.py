@@ -1,8 +1,7 @@
 """Judges a follower that commits an entry before any leader does (AppendEntries, rule 5).
 
 Many programs print a line where they save their state. A leader that raises its commit_index saves nothing, so its
-commits have no line. An entry that a majority stores need not be committed (Fig. 8), but the lines can't tell, so the
-follower then gets the benefit of the doubt.
+commits have no line. The follower therefore gets the benefit of the doubt if a leader may have committed the entry.
 """
 
 from __future__ import annotations
