@@ -91,8 +91,9 @@ class Terminal:
         while answer not in self.text[self._seen :]:
             assert time.monotonic() < deadline, f"{answer!r} does not come after:\n{self.text}"
             self.send(signal.SIGINT)
-            while answer not in self.text[self._seen :] and self._read(PATIENCE / 4):
-                pass
+            again = time.monotonic() + PATIENCE / 4  # even if other lines keep coming
+            while answer not in self.text[self._seen :] and time.monotonic() < again:
+                self._read(again - time.monotonic())
 
     def end(self) -> int:
         """Read everything up to the end of the process; return its exit code."""
