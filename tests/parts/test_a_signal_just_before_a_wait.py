@@ -89,15 +89,15 @@ def main_thread_waits(waits=main_thread_waits):
     assert (done.returncode, done.stderr) == (1, "Stopped.\n")
 
 
-@pytest.mark.parametrize("line, waits_in", [("put x 1", "in_another_thread"), ("get x", "_sleep_until_over")])
-def test_it_ends_the_wait_of_a_command_in_the_shell(line, waits_in):
+@pytest.mark.parametrize("line", ["put x 1", "get x"])
+def test_it_ends_the_wait_of_a_command_in_the_shell(line):
     patient_shell = """
 from raft_threads.cli.programs import main_of_demo
 from raft_threads.learn.demo import shell
 shell.COMMAND_TIMEOUT = 3600
 sys.exit(main_of_demo(["shell"]))
 """
-    with Terminal([sys.executable, "-c", WITH_SUCH_A_SIGNAL + patient_shell, waits_in]) as shell:
+    with Terminal([sys.executable, "-c", WITH_SUCH_A_SIGNAL + patient_shell, "_sleep_until_over"]) as shell:
         shell.read_until("raft> ")
         shell.type("partition 1 | 2 | 3")
         shell.read_until("raft> ")

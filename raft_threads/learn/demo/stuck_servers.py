@@ -6,28 +6,28 @@ import os
 import signal
 import sys
 import threading
-from collections.abc import Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor, wait
+from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
 from types import FrameType
-from typing import Callable, NoReturn, Optional, TypeVar
+from typing import NoReturn, Optional
 
 from raft_threads.cli.paragraphs import wrapped
 from raft_threads.cli.programs import INTERRUPTED
 from raft_threads.learn.demo.stage import Stage
 from raft_threads.server.monitor import Monitor
-from raft_threads.server.process.ctrl_c import is_held
+from raft_threads.server.process.forks import LockOfAnotherProcess
+from raft_threads.server.process.stopping import is_logging
 from raft_threads.server.system.platforms import CHECK_SIGNALS_EVERY, save_terminal
 from raft_threads.server.system.running_time import CLOCK
-from raft_threads.server.system.signals import heeded_signals, signals_held
+from raft_threads.server.system.signals import heeded_signals
 
-T = TypeVar("T")
 # A step holds the lock for microseconds. After this many seconds, we tell the user.
 _PATIENCE = 5.0
 
 
 class LockWatch:
-    """Watches the locks of servers while they stop. It never gives up, because a person may be at a breakpoint."""
+    """Waits for the lock of a server that must stop. It never gives up, because a person may be at a breakpoint."""
 
     def __init__(self, stage: Stage) -> None:
         self._stage = stage
@@ -35,32 +35,14 @@ class LockWatch:
         self._signals = list(heeded_signals())
         self._restore_terminal = save_terminal()
 
-    def during(self, stop: Callable[[], T], monitors: Sequence[Monitor]) -> T:
-        """Return `stop()`, which needs the locks of `monitors`.
-
-        Another thread calls it, because only the main thread can handle signals. One look beforehand would not do: a
-        leader that is stopping still calls `advance_commit_index` when its last write to disk ends.
-        """
-        holds_a_lock = any(is_held(monitor.stopping_began) for monitor in monitors)
-        if holds_a_lock or threading.current_thread() is not threading.main_thread():
-            return stop()
-        with signals_held(), ThreadPoolExecutor(1, "demo/stop") as pool:
-            try:
-                stopped = pool.submit(stop)
-            except RuntimeError:  # the system has no thread left, or Python is ending
-                return stop()
-            while not wait([stopped], CHECK_SIGNALS_EVERY).done:
-                for monitor in monitors:
-                    self._wait_for_lock(monitor)
-            return stopped.result()
-
-    def _wait_for_lock(self, monitor: Monitor) -> None:
-        if not CLOCK.wait(lambda seconds: monitor.lock.acquire(timeout=seconds), _PATIENCE):
-            with self._exiting_on_signals(), self._stage.holding_lines_back():
-                _report(monitor.state.id)
-                while not monitor.lock.acquire(timeout=CHECK_SIGNALS_EVERY):
-                    pass
-        monitor.lock.release()
+    def wait_until_free(self, monitor: Monitor) -> None:
+        """Wait until a server's lock is free. If that takes long, say so, and let a signal end the process."""
+        if not _may_wait_for(monitor) or CLOCK.wait(partial(_becomes_free, monitor), _PATIENCE):
+            return
+        with self._exiting_on_signals(), self._stage.holding_lines_back():
+            _report(monitor.state.id)
+            while not _becomes_free(monitor, CHECK_SIGNALS_EVERY):
+                pass
 
     @contextmanager
     def _exiting_on_signals(self) -> Iterator[None]:
@@ -74,6 +56,19 @@ class LockWatch:
     def _exit(self, number: int, frame: Optional[FrameType]) -> NoReturn:
         self._restore_terminal()
         os._exit(INTERRUPTED)  # `sys.exit` would wait for the server's threads
+
+
+def _may_wait_for(monitor: Monitor) -> bool:
+    """Return False where `RaftServer.stop` may not wait either, and in threads that can't handle signals."""
+    is_main = threading.current_thread() is threading.main_thread()
+    return is_main and not is_logging(sys._getframe()) and not isinstance(monitor.lock, LockOfAnotherProcess)
+
+
+def _becomes_free(monitor: Monitor, seconds: float) -> bool:
+    if not monitor.lock.acquire(timeout=seconds):
+        return False
+    monitor.lock.release()
+    return True
 
 
 def _report(server: str) -> None:

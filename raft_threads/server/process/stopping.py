@@ -102,7 +102,8 @@ def _modules_in(innermost: FrameType) -> set[str]:
     return {frame.f_globals.get("__name__", "") for frame, _ in traceback.walk_stack(innermost)}
 
 
-def _is_logging(innermost: FrameType) -> bool:
+def is_logging(innermost: FrameType) -> bool:
+    """Return whether a thread is in the middle of `logging`, and so may hold a lock that a server needs."""
     return "logging" in _modules_in(innermost)
 
 
@@ -119,7 +120,7 @@ def _may_be_waited_for() -> bool:
     in `stop`.
     """
     ours = sys._getframe()
-    both_log = _is_logging(ours) and _any_other_thread(_is_logging)
+    both_log = is_logging(ours) and _any_other_thread(is_logging)
     both_stop = _is_a_server_in_stop(ours) and _any_other_thread(_is_a_server_in_stop)
     return both_log or both_stop
 

@@ -79,7 +79,16 @@ def looping_server(terminal):
     "scenario, number", [("story", signal.SIGINT), ("election", signal.SIGTERM), ("shell", signal.SIGINT)]
 )
 def test_after_the_message_a_signal_ends_the_demo(demo, scenario, number):
-    with demo(scenario, code="stuck_servers._PATIENCE = 2") as terminal:
+    code = """
+    from raft_threads.learn.clusters.cluster import Cluster
+    def put(*arguments, put=Cluster.put, **named):
+        "On a slow disk, the loop could begin only during the first write, whose wait Python can't interrupt."
+        has_begun.wait()
+        put(*arguments, **named)
+    Cluster.put = put
+    stuck_servers._PATIENCE = 2
+    """
+    with demo(scenario, code=code) as terminal:
         server = looping_server(terminal)
         terminal.interrupt_prompt(LAST_WORD)
         terminal.send(number)
@@ -87,26 +96,6 @@ def test_after_the_message_a_signal_ends_the_demo(demo, scenario, number):
     said = " ".join(terminal.text.split())
     assert re.search(f"{server} can't stop.* endless loop, or at a breakpoint.* --clock virtual", said)
     assert said.count(f"{server} can't stop") == 1 and terminal.text.endswith(LAST_WORD)
-
-
-def test_ctrl_c_ends_the_story_if_the_loop_begins_while_it_waits_for_a_write(demo):
-    code = """
-    from raft_threads.server.waiting_clients import Proposal
-    is_waiting = threading.Event()
-    def is_due(state):
-        return is_waiting.is_set()
-    def wait(proposal, timeout, wait=Proposal.wait):
-        with proposal._lock:
-            is_waiting.set()
-            return wait(proposal, timeout)
-    Proposal.wait = wait
-    """
-    with demo("story", code=code) as terminal:
-        server = looping_server(terminal)
-        terminal.interrupt_prompt(LAST_WORD)
-        terminal.send(signal.SIGINT)
-        assert terminal.end() == 130
-    assert f"{server} can't stop" in terminal.text
 
 
 def test_ctrl_c_ends_a_shell_that_cannot_crash_a_server(demo):
@@ -129,27 +118,6 @@ def test_ctrl_c_ends_a_shell_that_cannot_crash_a_server(demo):
         assert terminal.end() == 130
 
 
-def test_a_loop_that_begins_only_while_its_server_stops_is_noticed(demo):
-    code = """
-    node = None
-    def is_due(state):
-        return node is not None and node.monitor.stopping
-    @as_election
-    def play(show):
-        global node
-        cluster = lone_leader(show)
-        cluster.run_until(lambda: cluster.status_of("n1").commit_index, "n1 commits")
-        node, is_saving = cluster.node("n1"), threading.Event()
-        node.monitor.storage.save = lambda unsaved: (is_saving.set(), node.wait_until_stopping())
-        node.submit(b"x")
-        is_saving.wait()
-    """
-    with demo("election", code=code) as terminal:
-        assert "n1 can't stop" in terminal.read_until(LAST_WORD)
-        terminal.send(signal.SIGINT)
-        assert terminal.end() == 130
-
-
 def wait_for_prompt_and_message(terminal):
     if "(Pdb) " not in terminal.read_until(LAST_WORD):
         terminal.prompt()
@@ -158,7 +126,7 @@ def wait_for_prompt_and_message(terminal):
 def test_after_a_breakpoint_the_held_lines_appear_and_ctrl_c_cleans_up_again(demo, tmp_path):
     with demo("election", code=AT_A_BREAKPOINT) as terminal:
         wait_for_prompt_and_message(terminal)
-        terminal.ask("stage.line('narration'.upper())")
+        terminal.ask("stage.line('narration'.upper()); stage.flush()")
         assert terminal.ask("p state.id") == "'n1'\n" and "NARRATION" not in terminal.text
         terminal.type("c")
         assert "NARRATION" in terminal.read_until("n1 is down")
@@ -175,6 +143,44 @@ def test_the_terminal_echoes_after_ctrl_c_at_a_breakpoint(demo):
         terminal.send(signal.SIGINT)
         assert terminal.end() == 130
         assert termios.tcgetattr(terminal)[3] & termios.ECHO
+
+
+def test_a_log_handler_may_crash_a_server_whose_lock_is_held_by_a_thread_that_waits_to_log(demo):
+    code = """
+    import logging
+    def keep_the_lock(state):
+        handler.handle(logging.makeLogRecord({}))
+    @as_election
+    def play(show):
+        global handler
+        def emit(record):
+            if record.msg == "fatal":
+                cluster = lone_leader(show)
+                has_begun.wait()
+                cluster.crash("n1")
+        handler = logging.Handler()
+        handler.emit = emit
+        handler.handle(logging.makeLogRecord({"msg": "fatal"}))
+    """
+    with demo("election", code=code) as terminal:
+        assert terminal.end() == 0, terminal.text
+
+
+def test_a_forked_child_may_stop_its_copy_of_the_cluster(demo):
+    code = """
+    def is_due(state):
+        return False
+    @as_election
+    def play(show):
+        cluster = show.start_cluster(show.timing)
+        if not os.fork():
+            cluster.stop()
+            os._exit(7)
+        print("the child's exit code is", os.waitstatus_to_exitcode(os.wait()[1]))
+    """
+    with demo("election", code=code) as terminal:
+        terminal.end()
+    assert "the child's exit code is 7" in terminal.text
 
 
 def test_with_the_virtual_clock_ctrl_c_shows_where_the_loop_is(demo):
