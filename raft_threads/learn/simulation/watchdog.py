@@ -96,7 +96,7 @@ class Calls:
 
     def __exit__(self, *exception: object) -> None:
         self._running[threading.get_ident()].pop()
-        if DoesNotReturn in exception:
+        if exception[0] is DoesNotReturn:
             fill_in_lines(sys.exc_info()[1])
 
     def watched(self, timeout: float = 2.0, interval: float = INTERVAL) -> AbstractContextManager[None]:

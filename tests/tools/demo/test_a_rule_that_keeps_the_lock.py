@@ -183,6 +183,25 @@ def test_a_forked_child_may_stop_its_copy_of_the_cluster(demo):
     assert "the child's exit code is 7" in terminal.text
 
 
+def test_the_cluster_of_a_programs_own_show_does_not_wait_for_the_lock_before_a_crash(demo):
+    code = """
+    from contextlib import ExitStack
+    from raft_threads.learn.demo.show import Show
+    from raft_threads.learn.demo.stage import Stage
+    from processes import wait_until
+    def keep_the_lock(state):
+        wait_until(lambda: not cluster.running, "n1 does not crash")
+    with ExitStack() as cleanup:
+        cluster = Show(Stage("fast"), 1, 1, cleanup).prepare(["n1"])
+        cluster.start()
+        has_begun.wait()
+        cluster.crash("n1")
+    sys.exit()
+    """
+    with demo(code=code) as terminal:
+        assert (terminal.end(), terminal.text) == (0, "")
+
+
 def test_with_the_virtual_clock_ctrl_c_shows_where_the_loop_is(demo):
     with demo("election", "--clock", "virtual") as terminal:
         looping_server(terminal)
