@@ -96,8 +96,9 @@ class Calls:
 
     def __exit__(self, *exception: object) -> None:
         self._running[threading.get_ident()].pop()
-        if exception[0] is DoesNotReturn:
-            fill_in_lines(sys.exc_info()[1])
+        error = sys.exc_info()[1]
+        if isinstance(error, DoesNotReturn):
+            fill_in_lines(error)
 
     def watched(self, timeout: float = 2.0, interval: float = INTERVAL) -> AbstractContextManager[None]:
         """During the block, raise DoesNotReturn in a call that has taken `timeout` seconds."""
