@@ -60,6 +60,14 @@ CORRECT = {
                 return False
             entry = replication.append_command(""",
     ),
+    "wait_for with the time that is left": (
+        FIRST,
+        IDLES,
+        """sent, has_news = time.monotonic(), lambda: replication.has_entries_for(self.state, peer)
+                while not has_news() and time.monotonic() - sent < TIMING.heartbeat_interval:
+                    self.changed.wait_for(has_news, TIMING.heartbeat_interval - (time.monotonic() - sent))""",
+    ),
+    "one-way messages on lasting connections": ("one_way_messages",),
     "slow timing": (FIRST, "Timing()", "Timing(1.5, 3.0, 0.5)"),
 }
 # The same, after the rule that the report must name first, if one is to blame.

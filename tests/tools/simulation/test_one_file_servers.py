@@ -212,6 +212,8 @@ def test_a_new_log_line_leaves_the_run_of_a_seed_as_it_was():
         (ELECTS, "socket.socket(type=socket.SOCK_DGRAM)", "line 56: only TCP"),
         (ELECTS, "if", "line 56: invalid syntax"),
         (ELECTS, "while time.monotonic() < 5: pass", "line 56: this loop never waits"),
+        ("run_elections, daemon=", "run_elections, deamon=", "line 44: TypeError: "),
+        ("target=self.run_elections", "self.run_elections", "line 44: AssertionError: group argument must be None"),
         ("import json", "import jsno", "line 11: ModuleNotFoundError"),
         ("TIMING = ", "sys.exit(3); TIMING = ", "line 30: SystemExit: 3"),
         ("PORTS = ", "ADDRESSES = ", "it must define `Server(name)`, and `PORTS`"),
@@ -253,6 +255,21 @@ def test_a_failed_seed_is_drawn_and_can_be_repeated_from_a_file_as_windows_saves
 def test_wait_for_without_lambda_gets_a_hint_at_a_line_that_still_holds_the_lock():
     report = report_on(program(FIRST, "lambda: self.timer_restarted", "self.timer_restarted"), 0)
     assert "write `lambda:`" in report.caption and "releases" not in "".join(report.picture.text())
+
+
+def test_a_thread_without_the_word_target_is_blamed_on_its_own_line_and_not_on_a_collision():
+    counts = "election.handle_request_vote_reply("
+    report = report_on(program(FIRST, counts, f"self.state.role is Role.LEADER and Thread(self.save); {counts}"), 0)
+    assert "group argument must be None" in report.caption and len(report.picture.lanes) == 1
+    assert "Thread(" in report.picture.rows[-1].code and not report.rules
+
+
+def test_a_server_with_one_way_messages_connects_anew_to_a_peer_that_has_crashed():
+    assert report_on(program(*CORRECT["one-way messages on lasting connections"]), 1).caption == ""
+
+
+def test_a_server_may_wait_for_the_time_that_is_left_until_its_next_heartbeat():
+    assert report_on(program(*CORRECT["wait_for with the time that is left"]), 0).caption == ""
 
 
 def test_server_with_a_number_is_still_short_for_servers(say):

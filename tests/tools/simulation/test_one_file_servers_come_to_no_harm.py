@@ -95,6 +95,14 @@ def test_each_server_logs_to_the_terminal_once_and_only_for_a_single_seed(simula
     assert code == 0 and "hello" not in errors and "n1" not in errors
 
 
+def test_a_traceback_that_a_server_prints_is_shown_only_for_a_single_seed(simulate, say):
+    prints = "import traceback\n        try: {}[name]\n        except KeyError: traceback.print_exc()\n        "
+    code, _, errors = simulate(STARTS, prints + STARTS)
+    assert (code, errors.count("KeyError: 'n1'"), errors.count("Traceback")) == (0, 1, 3)
+    code, _, errors = say("run_demo.py simulate --server my_server.py --seeds 0:2 --jobs 1")
+    assert code == 0 and "Traceback" not in errors and "KeyError" not in errors
+
+
 @pytest.mark.parametrize(
     ("line", "harm"),
     [

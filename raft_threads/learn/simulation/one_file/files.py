@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import os
 import pathlib
+import sys
+from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any, Callable, Optional
 
@@ -187,7 +189,7 @@ def close(descriptor: int) -> None:
 
 
 class Path(type(pathlib.Path())):  # type: ignore[misc]
-    """Stands in for `pathlib.Path`, whose methods all reach the disk through `__fspath__`."""
+    """Stands in for `pathlib.Path`, whose methods reach the disk through `__fspath__`."""
 
     def __fspath__(self) -> str:
         return str(disk().inside(str(self)))
@@ -201,3 +203,20 @@ class Path(type(pathlib.Path())):  # type: ignore[misc]
         return super().replace(Path(target))
 
     rename = replace
+
+    if sys.version_info >= (3, 13):  # from then on, Python lists a folder without asking `__fspath__`
+
+        def iterdir(self) -> Iterator[Any]:
+            """Return what is in this folder."""
+            return map(self.joinpath, os.listdir(self))
+
+        def glob(self, pattern: Any, **how: Any) -> Iterator[Any]:
+            """Return the paths below this folder that match `pattern`. `rglob` calls this, too."""
+            inside = pathlib.Path(os.fspath(self))
+            return (self / found.relative_to(inside) for found in inside.glob(pattern, **how))
+
+        def walk(self, *how: Any, **more: Any) -> Iterator[Any]:
+            """Yield this folder and those below it, each with the names of its folders and files."""
+            inside = pathlib.Path(os.fspath(self))
+            for folder, folders, files in inside.walk(*how, **more):
+                yield self / folder.relative_to(inside), folders, files

@@ -32,7 +32,7 @@ from raft_threads.server.system.text_files import encoding_of
 REFUSED = """_thread asyncio ctypes dbm http mmap multiprocessing requests shelve signal sqlite3 ssl
     subprocess urllib.request xmlrpc""".split()
 # Python builds these on what we simulate, so their own source runs here.
-REUSED = ("bz2", "codecs", "glob", "gzip", "lzma", "queue", "sched", "selectors", "shutil", "socketserver", "tempfile")
+REUSED = tuple("bz2 codecs glob gzip lzma queue sched selectors shutil socketserver tempfile traceback".split())
 # So does the source of `logging`. It keeps handlers and their files, so each server loads its own copy from here.
 _LIBRARY = os.path.dirname(threading.__file__)
 OF_THREADING = ("Semaphore", "BoundedSemaphore", "Event", "Timer", "Barrier", "BrokenBarrierError")
@@ -284,6 +284,14 @@ def stand_ins() -> dict[str, Any]:
         @classmethod
         def now(cls, tz: Any = None) -> Any:
             return cls.fromtimestamp(EPOCH + threads.monotonic(), tz)
+
+        @classmethod
+        def today(cls) -> Any:
+            return cls.now()
+
+        @classmethod
+        def utcnow(cls) -> Any:
+            return cls.now(datetime.timezone.utc).replace(tzinfo=None)
 
     of_threading = named(threads, "Thread Lock RLock Condition current_thread") | named(threading, "local TIMEOUT_MAX")
     of_threading |= {"get_ident": lambda: World.current.me.task.number, "_time": threads.monotonic}

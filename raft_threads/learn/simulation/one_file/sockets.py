@@ -6,6 +6,7 @@ import errno
 import socket as real
 from collections import deque
 from collections.abc import Iterator
+from contextlib import suppress
 from typing import Any, Callable, Optional
 
 from raft_threads.learn.simulation.one_file import records as kind
@@ -23,12 +24,19 @@ class End:
     def __init__(self, process: Process) -> None:
         self.world, self.process, self.other = World.current, process, self
         self.received, self.has_ended, self.is_shut, self.is_closed = bytearray(), False, False, False
+        # Whether its bytes have reached a closed end. TCP answers them with a reset, and only then does `send` fail.
+        self.is_reset = False
         self.accepted: deque[End] = deque()
         self._in_flight: deque[bytes] = deque()
 
     def is_linked(self) -> bool:
         """Return whether the network carries bytes to the other end."""
         return self.world.partitioned.isdisjoint((self.process.name, self.other.process.name))
+
+    def check_can_send(self) -> None:
+        """Raise BrokenPipeError unless this end is connected, as far as it knows."""
+        if self.is_shut or self.is_reset or self.other is self:
+            raise BrokenPipeError(errno.EPIPE, "Broken pipe")
 
     def send(self, data: bytes) -> None:
         """Send `data`. No bytes mean that no more will come."""
@@ -43,6 +51,8 @@ class End:
             self.world.held_up.append(self._deliver)
             return
         data = self._in_flight.popleft()
+        if data and self.other.is_closed:
+            self.is_reset = True
         self.other.received += data
         self.other.has_ended |= not data
         wake_receivers(self.world, self.other.process)
@@ -157,8 +167,7 @@ class Socket:
         if not world.is_looking():
             world.count()
             world.will_send()
-            if self.end.is_shut or self.end.other is self.end:
-                raise BrokenPipeError(errno.EPIPE, "Broken pipe")
+            self.end.check_can_send()
             if sent:
                 self.end.send(sent)
                 _note_if_unsaved(world)
@@ -298,16 +307,24 @@ class SocketFile:
 
     def close(self, *exception: object) -> None:
         """Send what was written, and close the file."""
-        if not self.closed:
-            self.closed = True
-            if self._written and not self._socket.end.world.scheduler.current.doomed:
-                self._socket.end.send(self._written)
+        if self.closed:
+            return
+        self.closed, end = True, self._socket.end
+        try:
+            if self._written and not end.world.scheduler.current.doomed:
+                end.check_can_send()
+                end.send(self._written)
+        finally:
             self._socket.release()
 
     def __enter__(self) -> SocketFile:
         return self
 
-    __exit__ = __del__ = close
+    __exit__ = close
+
+    def __del__(self) -> None:
+        with suppress(BrokenPipeError):  # no caller could catch it
+            self.close()
 
 
 def create_connection(address: tuple[str, int], timeout: Optional[float] = None, source_address: Any = None) -> Socket:

@@ -27,8 +27,7 @@ from raft_threads.server.system.streams import printable
 
 def monotonic() -> float:
     """Return the virtual time."""
-    World.current.count()
-    return World.current.scheduler.now_ns / SECOND
+    return World.current.read_clock() / SECOND
 
 
 def nanoseconds(seconds: float) -> int:
@@ -250,6 +249,7 @@ class Thread:
     def __init__(
         self, group: None = None, target: Any = None, name: Any = None, args: Any = (), kwargs: Any = None, **more: Any
     ) -> None:
+        threading.Thread(group, name="never started", **more)  # raises Python's own error for a wrong argument
         self._target, self._args, self._kwargs = target, args, kwargs or {}
         self.daemon, self.name, self.ident = more.get("daemon"), name, None
         self._started: Optional[ServerThread] = None
@@ -349,9 +349,16 @@ def thread_failed(error: BaseException) -> None:
 
 
 def _why_it_raised(thread: ServerThread, error: BaseException, mistake: explain.Mistake) -> explain.Mistake:
-    if isinstance(error, (AttributeError, NameError, TypeError, RuntimeError)):  # a slip: no other thread is to blame
+    if _is_a_slip(error):
         return explain.alone(thread, mistake)
     return explain.collision(thread, mistake) or explain.alone(thread, mistake)
+
+
+def _is_a_slip(error: BaseException) -> bool:
+    """Return whether `error` comes from a wrong name or argument, so that no other thread is to blame."""
+    if isinstance(error, AssertionError):  # that is how Python rejects `Thread(function)`
+        return any(frame.f_code is Thread.__init__.__code__ for frame, _ in walk_tb(error.__traceback__))
+    return isinstance(error, (AttributeError, NameError, TypeError, RuntimeError))
 
 
 # What our stand-ins stand for, by the name that an AttributeError gives them.

@@ -34,6 +34,9 @@ from raft_threads.state import Role
 
 # After so many operations at one instant, a thread is in a busy loop.
 MOST_AT_ONE_INSTANT = 20_000
+# After so many, a thread probably waits for the time that is left, and none is. See `World.read_clock`.
+_MANY_AT_ONE_INSTANT = 1000
+_READING_THE_CLOCK_NS = 1000
 MOST_THREADS = 1000
 MUST_WAIT = "a loop must sleep or wait, and `wait_for` does not wait while its predicate is true"
 MAKE_REQUESTS = ("vote_request", "append_entries_request")
@@ -81,6 +84,8 @@ class World:
         # By server: a change of its state, and a reply that it sent before that change was on disk.
         self.early_replies: dict[str, list[Step]] = {}
         self.operations = 0
+        # By how much the servers' clock is ahead of the scheduler's. It only grows, so that time never goes back.
+        self._ahead_ns = 0
         # What servers get for `sys.stdout` and `sys.stderr`, if their output is not shown.
         self.hidden_streams: dict[str, TextIO] = {}
 
@@ -132,6 +137,17 @@ class World:
         self.operations += 1
         if self.operations > MOST_AT_ONE_INSTANT and not self.is_looking():
             self.refuse(BUSY)
+
+    def read_clock(self) -> int:
+        """Return the time that the servers see, in nanoseconds.
+
+        Our clock can stand exactly on a deadline, and then a wait for the time that is left returns at once, forever. A
+        real clock moves on while such a loop runs. So ours does, too, but not far enough to end a busy loop.
+        """
+        self.count()
+        if self.operations > _MANY_AT_ONE_INSTANT and not self.is_looking():
+            self._ahead_ns += _READING_THE_CLOCK_NS
+        return self.scheduler.now_ns + self._ahead_ns
 
     def refusal(self, why: str, lines: Sequence[Line] = ()) -> CannotSimulate:
         """Return the error for the last of `lines`, or for the line that is running."""

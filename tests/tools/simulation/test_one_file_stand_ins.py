@@ -1,0 +1,94 @@
+"""What a one-file server imports does what the real modules do, or simulation.md says that it is refused.
+
+A difference would make the simulator accuse a sound server, or accept one that Python rejects.
+"""
+
+from __future__ import annotations
+
+import re
+import socket
+from pathlib import Path
+
+import pytest
+import small_programs
+
+from raft_threads.learn.simulation.one_file import imports
+from raft_threads.learn.simulation.one_file.imports import Program
+from raft_threads.learn.simulation.one_file.records import CannotSimulate
+from raft_threads.learn.simulation.one_file.run import Run
+
+PAGE = Path(__file__).parents[3] / "docs" / "simulation.md"
+
+
+class Alone(Run):
+    """Calls one function of the file, as the only server."""
+
+    def result_of(self, name):
+        self.function = name
+        assert self.play() is None
+        return self.result
+
+    def play_parts(self):
+        def main(module):
+            self.me.process.server = module  # so that it accepts connections
+            self.result = getattr(module, self.function)()
+
+        self.name_servers(["n1"])
+        self.start("n1", main)
+        self.wait_for_start()
+
+
+def simulated(*lines):
+    """Return the result of a function with these lines."""
+    text = "\n    ".join(["import socket, time\ndef main():", *lines])
+    return Alone(Program("server.py", text), 0).result_of("main")
+
+
+@pytest.mark.filterwarnings("ignore:.*utcnow:DeprecationWarning")  # since Python 3.12; learners may still use it
+@pytest.mark.parametrize("name", small_programs.PROGRAMS)
+def test_a_small_program_sees_the_same_on_the_stand_ins_as_on_the_real_modules(name, tmp_path, monkeypatch):
+    real, untouched = tmp_path / "real", tmp_path / "untouched"
+    real.mkdir()
+    untouched.mkdir()
+    monkeypatch.chdir(real)
+    expected = small_programs.PROGRAMS[name]()
+
+    monkeypatch.chdir(untouched)
+    seen = Alone(Program(small_programs.__file__), 0).result_of(name)
+
+    assert seen == expected and not list(untouched.iterdir())
+
+
+def test_a_busy_wait_as_long_as_a_heartbeat_interval_is_rejected():
+    with pytest.raises(CannotSimulate, match="line 4: this loop never waits"):
+        simulated("end = time.monotonic() + 0.05", "while time.monotonic() < end: pass")
+
+
+def test_a_sleep_after_many_looks_at_the_clock_takes_its_whole_time():
+    lines = "began = [time.monotonic() for _ in range(9000)][-1]", "time.sleep(0.002)"
+    assert simulated(*lines, "return time.monotonic() - began") == pytest.approx(0.002)
+
+
+def test_a_connect_that_does_not_block_fails_at_once_if_no_server_listens():
+    """A real one raises BlockingIOError. The page states this limit."""
+    lines = "near = socket.socket()", "near.setblocking(False)", "try: near.connect(('127.0.0.1', 9))"
+    assert simulated(*lines, "except OSError as error: return type(error)") is ConnectionRefusedError
+
+
+def names_in_the_rows_of_refusals():
+    rows = [line for line in PAGE.read_text(encoding="utf-8").splitlines() if re.match(r"\| .* \| .*one line", line)]
+    return set(re.findall(r"`([\w.]+)`", " ".join(rows)))
+
+
+def test_the_page_announces_each_module_and_function_that_is_refused():
+    namespaces = [imports.simulated_builtins(), *map(vars, imports.stand_ins().values())]
+    refused = [each._name for names in namespaces for each in names.values() if isinstance(each, imports.Refused)]
+    assert "os.pipe" in refused
+    assert {*imports.REFUSED, *refused} - names_in_the_rows_of_refusals() == set()
+
+
+@pytest.mark.parametrize("method", ["connect_ex", "getsockopt", "gettimeout", "sendfile"])
+def test_the_page_announces_the_usual_methods_that_a_socket_lacks(method):
+    assert hasattr(socket.socket, method) and method in names_in_the_rows_of_refusals()
+    with pytest.raises(CannotSimulate, match=f"line 3: {method} of a socket can't be simulated"):
+        simulated(f"socket.socket().{method}")
