@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import signal
 import sys
 import threading
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from functools import partial
-from types import FrameType
-from typing import NoReturn, Optional
+from typing import NoReturn
 
 from raft_threads.cli.paragraphs import wrapped
 from raft_threads.cli.programs import INTERRUPTED
@@ -27,7 +27,7 @@ _PATIENCE = 5.0
 
 
 class LockWatch:
-    """Waits for the lock of a server that must stop. It never gives up, because a person may be at a breakpoint."""
+    """Waits for the lock of a server that must stop. It keeps waiting while a person may be at a breakpoint."""
 
     def __init__(self, stage: Stage) -> None:
         self._stage = stage
@@ -40,7 +40,11 @@ class LockWatch:
         if not _may_wait_for(monitor) or CLOCK.wait(partial(_becomes_free, monitor), _PATIENCE):
             return
         with self._exiting_on_signals(), self._stage.holding_lines_back():
-            _report(monitor.state.id)
+            try:
+                _report(monitor.state.id)
+            except OSError as error:
+                if error.errno == errno.EIO:  # the terminal is closed, and not just a pager, so no one is at a prompt
+                    self._exit()
             while not _becomes_free(monitor, CHECK_SIGNALS_EVERY):
                 pass
 
@@ -53,7 +57,7 @@ class LockWatch:
             for each, handler in handlers.items():
                 signal.signal(each, handler)
 
-    def _exit(self, number: int, frame: Optional[FrameType]) -> NoReturn:
+    def _exit(self, *signal_and_frame: object) -> NoReturn:
         self._restore_terminal()
         os._exit(INTERRUPTED)  # `sys.exit` would wait for the server's threads
 
@@ -77,5 +81,4 @@ def _report(server: str) -> None:
         "loop, or at a breakpoint. To see where, run again with --clock virtual, and press Ctrl-C when it hangs. "
         "Ctrl-C now ends the demo at once, but leaves its temporary directory."
     )
-    with suppress(OSError):  # the terminal or the pager is closed
-        print("", *wrapped(text, ""), sep="\n", file=sys.stderr, flush=True)
+    print("", *wrapped(text, ""), sep="\n", file=sys.stderr, flush=True)

@@ -79,16 +79,7 @@ def looping_server(terminal):
     "scenario, number", [("story", signal.SIGINT), ("election", signal.SIGTERM), ("shell", signal.SIGINT)]
 )
 def test_after_the_message_a_signal_ends_the_demo(demo, scenario, number):
-    code = """
-    from raft_threads.learn.clusters.cluster import Cluster
-    def put(*arguments, put=Cluster.put, **named):
-        "On a slow disk, the loop could begin only during the first write, whose wait Python can't interrupt."
-        has_begun.wait()
-        put(*arguments, **named)
-    Cluster.put = put
-    stuck_servers._PATIENCE = 2
-    """
-    with demo(scenario, code=code) as terminal:
+    with demo(scenario, code="stuck_servers._PATIENCE = 2") as terminal:
         server = looping_server(terminal)
         terminal.interrupt_prompt(LAST_WORD)
         terminal.send(number)
@@ -96,6 +87,77 @@ def test_after_the_message_a_signal_ends_the_demo(demo, scenario, number):
     said = " ".join(terminal.text.split())
     assert re.search(f"{server} can't stop.* endless loop, or at a breakpoint.* --clock virtual", said)
     assert said.count(f"{server} can't stop") == 1 and terminal.text.endswith(LAST_WORD)
+
+
+@pytest.mark.parametrize("scenario", ["leader-crash", "membership", "pre-vote", "check-quorum", "transfer"])
+def test_ctrl_c_ends_a_scenario_that_writes_as_soon_as_it_has_a_leader(demo, scenario):
+    code = """
+    from raft_threads.learn.demo import show
+    show._PATIENCE_FOR_THE_NO_OP = 600
+    is_writing = threading.Event()
+    def execute(*arguments, execute=show._RealCluster.execute, **named):
+        is_writing.set()
+        return execute(*arguments, **named)
+    show._RealCluster.execute = execute
+    def edited(state):
+        "The no-op is not committed before the scenario wants to write, however quick the disk is."
+        if is_writing.is_set():
+            keep_the_lock(state)
+    replication.advance_commit_index = edited
+    """
+    with demo(scenario, code=code) as terminal:
+        looping_server(terminal)
+        terminal.interrupt_prompt(LAST_WORD)
+        terminal.send(signal.SIGINT)
+        assert terminal.end() == 130
+
+
+def test_the_first_write_is_sent_even_if_the_no_op_is_not_committed(demo):
+    code = """
+    from raft_threads.learn.demo import show
+    show._PATIENCE_FOR_THE_NO_OP = 0.1
+    replication.advance_commit_index = lambda state: state.log.last_index > 1 and ours(state)
+    @as_election
+    def play(show):
+        cluster = lone_leader(show)
+        cluster.put("x", "1", cluster.wait_for_leader())
+    """
+    with demo("election", code=code) as terminal:
+        assert terminal.end() == 0, terminal.text
+
+
+def test_the_demo_ends_by_itself_if_its_terminal_is_closed_while_a_rule_loops(demo):
+    code = """
+    @as_election
+    def play(show):
+        lone_leader(show)
+        while True:  # until the terminal is closed
+            time.sleep(0.01)
+    signal.signal(signal.SIGHUP, signal.SIG_DFL)
+    """
+    with demo("election", code=code) as terminal:
+        looping_server(terminal)
+        assert terminal.hang_up() == 130
+
+
+def test_the_settings_of_a_pager_do_not_come_back_when_the_demo_ends(demo):
+    termios = pytest.importorskip("termios")
+    code = """
+    usual, of_pager = termios.tcgetattr(0), termios.tcgetattr(0)
+    of_pager[3] &= ~termios.ECHO
+    termios.tcsetattr(0, termios.TCSANOW, of_pager)
+    os.dup2(os.pipe()[1], 1)
+    @as_election
+    def play(show):
+        lone_leader(show)
+        has_begun.wait()
+        termios.tcsetattr(0, termios.TCSANOW, usual)  # the reader leaves the pager
+    """
+    with demo("election", code=code) as terminal:
+        terminal.read_until(LAST_WORD)
+        terminal.send(signal.SIGINT)
+        assert terminal.end() == 130
+        assert termios.tcgetattr(terminal)[3] & termios.ECHO
 
 
 def test_ctrl_c_ends_a_shell_that_cannot_crash_a_server(demo):
@@ -207,4 +269,4 @@ def test_with_the_virtual_clock_ctrl_c_shows_where_the_loop_is(demo):
         looping_server(terminal)
         terminal.interrupt_prompt("keeps running")
         terminal.end()
-    assert re.search(r"edited\.py:\d+ in keep_the_lock", terminal.text)
+    assert re.search(r"edited\.py:\d+ in keep_the_lock", "\n".join(terminal.text.splitlines()[-5:]))
