@@ -12,14 +12,14 @@ from collections.abc import Iterator
 from typing import Any, Callable
 
 from raft_threads.learn.checks import edn
-from raft_threads.learn.checks.histories import NAMES, BadHistory, History
+from raft_threads.learn.checks.histories import NAMES, BadHistory, History, with_names_in_lower_case
 from raft_threads.server.system.text_files import encoding_of
 
 NANOSECONDS = 1e9
 _MAP_OF_EDN = re.compile(r"[\[(]?\s*(?:#[\w.]+\s*)?\{\s*:")
 # A line of Jepsen's history.txt or jepsen.log: process, type, operation and value. It begins with a whole word:
 # otherwise the search would start again at each letter of a long word, and take quadratic time.
-_LINE_OF_JEPSEN = re.compile(r"(?<!\S)(\S+)\s+:(invoke|ok|fail|info)\s+:(\S+)\s+(\S.*)")
+_LINE_OF_JEPSEN = re.compile(r"(?<!\S)(\S+)\s+:(invoke|ok|fail|info)\s+:(\S+)\s+(\S.*)", re.IGNORECASE)
 
 
 def read_history(content: bytes) -> History:
@@ -81,7 +81,7 @@ def _lines_of_jepsen(text: str) -> Iterator[tuple[int, Any]]:
         if match is None:
             continue
         process, type, f, value = match.groups()
-        if process == ":nemesis" and f not in NAMES:
+        if process == ":nemesis" and f.lower() not in NAMES:
             continue  # its value can be any object of Clojure or Java
         try:
             process, value = edn.read_value(process, 0)[0], edn.read_value(value, 0)[0]
@@ -94,7 +94,7 @@ def _from_jepsen(event: Any) -> Any:
     """Return an event in our form. Jepsen counts nanoseconds, and writes [key value] if there are several keys."""
     if not isinstance(event, dict):
         return event
-    event, value = dict(event), event.get("value")
+    event, value = with_names_in_lower_case(event), event.get("value")
     if isinstance(event.get("time"), int) and abs(event["time"]) < sys.float_info.max:
         event["time"] /= NANOSECONDS
     if isinstance(value, list) and len(value) == 2 and (event.get("f") != "cas" or isinstance(value[1], list)):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from typing import Any
 
 import pytest
@@ -75,6 +76,27 @@ def test_jepsens_log_is_read() -> None:
     assert read_history("\n".join(lines).encode()).operations() == [
         Operation(0, "read", None, None, 2, None, 4, None, 3)
     ]
+
+
+LOG = "0 :invoke :cas [1 2]\n:nemesis :info :start #object[x]\n0 :ok :cas [1 2]\n1 :invoke :write 3\n1 :fail :write 3"
+NAMED_NEMESIS = LINES.replace('"process": 1', '"process": "nemesis"')
+
+
+@pytest.mark.parametrize("case", [str.upper, str.title])
+@pytest.mark.parametrize(
+    "text", [LINES, json.dumps(EVENTS), NAMED_NEMESIS, EDN, LOG], ids=["lines", "array", "nemesis", "EDN", "log"]
+)
+def test_types_and_operations_are_read_in_any_letter_case(text, case) -> None:
+    printed = re.sub(r"\b(invoke|ok|fail|info|read|write|cas)\b", lambda found: case(found[0]), text)
+    assert printed != text and read_history(printed.encode()).operations() == read_history(text.encode()).operations()
+
+
+def test_keys_and_values_keep_their_case_in_a_history_that_go_has_printed(say, tmp_path) -> None:
+    steps = [("Invoke", "Put", "a"), ("OK", "Put", "a"), ("Invoke", "Get", None), ("OK", "Get", "A")]
+    events = [{"process": 1, "type": type, "f": f, "key": "X", "value": value} for type, f, value in steps]
+    (tmp_path / "go.json").write_text(json.dumps(events), encoding="utf-8")
+    said = say("check-history go.json")
+    assert said.code == 1 and 'key "X": no order explains' in said.out
 
 
 @pytest.mark.parametrize(
