@@ -28,6 +28,9 @@ would log every crash and partition.
 
 from typing import Any
 
+if __name__ == "__main__":
+    raise SystemExit("This file doesn't run by itself: our servers call its functions. Test it with `exercise check`.")
+
 from raft_threads.learn.exercises.section_5.learner_api import (
     CANDIDATE,
     FOLLOWER,
