@@ -1,4 +1,7 @@
-"""docs/server.md: an operator's slip does not end the cluster, and the commands say what is so (§5.1, §6)."""
+"""An operator's slip does not end the cluster, and the commands say what is so (§5.1, §6).
+
+The advice is in docs/server.md and docs/troubleshooting.md.
+"""
 
 import json
 import re
@@ -27,7 +30,7 @@ from raft_threads.server.operations.members import change_members
 from raft_threads.server.storage.interface import StorageError
 
 pytestmark = pytest.mark.usefixtures("patient_clients")
-SERVER_MD = Path(__file__).parents[2] / "docs" / "server.md"
+TROUBLESHOOTING_MD = Path(__file__).parents[2] / "docs" / "troubleshooting.md"
 
 
 @contextmanager
@@ -120,7 +123,7 @@ def test_a_moved_server_that_leads_gets_its_new_address_under_another_leader(tmp
         assert list(client.change_members(Change.SET, new_list).members) == new_list
         wait_until(lambda: n1.node.status().leader == "n2", "n2 does not reach n1")
         transfer.exception(PATIENCE)
-    assert f'"{refusal.value}"' in SERVER_MD.read_text(encoding="utf-8")
+    assert f'## "{refusal.value}"' in TROUBLESHOOTING_MD.read_text(encoding="utf-8")
 
 
 def listed_at_all_addresses(directory, address):
@@ -270,7 +273,7 @@ def test_first_servers_that_were_started_with_join_say_so_and_can_start_again_wi
         assert quoted in advice and "a new --data-dir" in advice
         # If n3 ran on while n2 restarts, it would acknowledge entries, and lose them with its directory.
         assert "first stop all servers that were started with --join" in advice
-    assert f'**"{quoted}"**' in SERVER_MD.read_text(encoding="utf-8")
+    assert f'## "{quoted}"' in TROUBLESHOOTING_MD.read_text(encoding="utf-8")
 
 
 def test_a_member_that_restarts_with_join_does_not_say_that_it_waits(tmp_path, say, caplog):

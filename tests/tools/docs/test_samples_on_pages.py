@@ -127,6 +127,8 @@ LIMITS = [
     ("wire-format.md", "The first message, within 10 seconds", rpc_server.HELLO_TIMEOUT == 10),
     ("wire-format.md", "10,000 sessions at most", sessions.MAX_SESSIONS == 10_000),
     ("wire-format.md", "Up to 1000 commands", sessions.MAX_REPLIES_PER_SESSION == 1000),
+    ("library.md", "2 MiB per command or query", MAX_COMMAND_BYTES == 2 * MIB),
+    ("troubleshooting.md", "its first message within 10 s", rpc_server.HELLO_TIMEOUT == 10),
     ("choices.md", "up to 4096 entries or 1 MiB", peer_thread.MAX_BYTES_PER_MESSAGE == MIB),
     ("choices.md", "its log has 50,000 entries", Options().entry_limit == 50_000),
     ("choices.md", "shorter than an election timeout, ten at most", membership.MAX_ROUNDS == 10),
@@ -176,11 +178,11 @@ def for_a_busy_machine(code: str) -> str:
 
 
 def test_a_program_of_your_own_needs_only_the_public_api() -> None:
-    """`raft_threads/__init__.py` names it, and so does the page."""
+    """`raft_threads/__init__.py` names it, and so does docs/library.md."""
     program = page("your-own.md").answers()[0]
     (imported,) = re.findall(r"^from raft_threads(\S*) import (.*)$", program.code, re.MULTILINE)
     assert imported[0] == "" and set(imported[1].split(", ")) <= set(raft_threads.PUBLIC)
-    assert all(f"`{name}`" in page("your-own.md").prose for name in raft_threads.PUBLIC)
+    assert all(f"`{name}`" in page("library.md").prose for name in raft_threads.PUBLIC)
 
 
 # Measurements
