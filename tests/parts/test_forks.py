@@ -1,4 +1,4 @@
-"""docs/your-own.md: a forked child shares no session, connection, port or lock with its parent (§8)."""
+"""docs/library.md: a forked child shares no session, connection, port or lock with its parent (§8)."""
 
 import ast
 import os

@@ -1,4 +1,4 @@
-"""docs/your-own.md, "In time": each limit between a client and a server gives way, or is named as the cause (§8)."""
+"""docs/library.md: each limit between a client and a server gives way, or is named as the cause (§8)."""
 
 import math
 import socket

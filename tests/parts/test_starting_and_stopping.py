@@ -1,4 +1,4 @@
-"""docs/your-own.md: how a program makes, starts and stops servers and clients, and the slips that it may make."""
+"""docs/your-own.md, library.md: how a program makes, starts and stops servers and clients, and its possible slips."""
 
 import copy
 import dataclasses

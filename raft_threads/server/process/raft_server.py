@@ -150,7 +150,7 @@ class RaftServer:
         """Stop serving, and release the port and the directory; see Node.stop. It may be called again.
 
         Another thread does most of that, and finishes even if Ctrl-C interrupts this call. This call waits for it,
-        unless the server may in turn be waiting for the caller: docs/your-own.md lists those cases. A signal handler
+        unless the server may in turn be waiting for the caller: docs/library.md lists those cases. A signal handler
         should not `wait` if the code that it interrupts may hold a lock that the state machine needs.
         """
         if not self._fork_guard.runs_elsewhere(self):
