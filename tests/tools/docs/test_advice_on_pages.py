@@ -1,5 +1,6 @@
 """Following the manual's advice loses nothing: on real servers, and in the situation that it is for."""
 
+import ast
 import os
 import re
 import shlex
@@ -53,6 +54,21 @@ def test_a_server_with_a_new_id_replaces_another_at_its_address(tmp_path):
     output = output_of(f"DATA={shlex.quote(str(tmp_path))}\n{script}", tmp_path)
 
     assert output.splitlines()[-4:] == [f"n1={n1}", f"n2={n2}", f"n5={n3}", "hello again"]
+
+
+def test_the_messages_that_one_can_look_up_are_those_of_the_code():
+    """Where a heading names a server, such as n1, the code has `%s`."""
+    headings = re.findall(r"^## (.*)$", Page(ROOT / "docs" / "troubleshooting.md").prose, re.MULTILINE)
+    messages = [re.sub(r"\bn\d\b", "%s", quoted) for quoted in re.findall(r'"(.*?)"', " ".join(headings))]
+    texts = [text for path in (ROOT / "raft_threads").rglob("[!.]*.py") for text in texts_in(path)]
+    assert messages and [message for message in messages if not any(message in text for text in texts)] == []
+
+
+def texts_in(path):
+    """Return the strings of a module, without its docstrings."""
+    nodes = list(ast.walk(ast.parse(path.read_text(encoding="utf-8"))))
+    docstrings = {node.value for node in nodes if isinstance(node, ast.Expr)}
+    return [str(node.value) for node in nodes if isinstance(node, ast.Constant) and node not in docstrings]
 
 
 class CounterInSqlite(Counter):
