@@ -1,9 +1,14 @@
-"""The public names of a release, and their arguments. In a checkout of a release, this records them:
+"""The public names of all releases from 0.3.0 on, and their arguments, as tests/released/modules.txt records them.
 
-    python3 tests/helpers/released_names.py > tests/released/modules-VERSION.txt
+This adds the names in the checkout of a release, and never removes one. Run it on Linux, with the extras `site` and
+`test` installed, since it can record only modules that it can import. The second command shows what the release adds:
+
+    python3 tests/helpers/released_names.py CHECKOUT
+    git diff --word-diff tests/released/modules.txt
 
 A line has a module, and then its functions, classes, methods and constants. `put(self,key,via=,*timeout=)` has a
-required argument `key`, an optional one `via`, and an optional one `timeout` that can be given only by name.
+required argument `key`, an optional one `via`, and an optional one `timeout` that can be given only by name. A name
+whose arguments have changed is there once for each form.
 """
 
 import ast
@@ -12,6 +17,8 @@ import sys
 from enum import EnumMeta
 from importlib import import_module
 from pathlib import Path
+
+RECORD = Path(__file__).resolve().parents[1] / "released" / "modules.txt"
 
 
 def arguments_of(thing):
@@ -66,10 +73,11 @@ def public_names(module, source):
                 yield f"{name}.{member}", getattr(thing, member)
 
 
-if __name__ == "__main__":
-    sys.path.insert(0, ".")
-    for file in sorted(Path("raft_threads").rglob("[!.]*.py")):
-        parts = [part for part in file.with_suffix("").parts if part != "__init__"]
+def names_in(checkout):
+    """Yield each public module of a checkout, with its words for the record."""
+    sys.path.insert(0, str(checkout))
+    for file in sorted((checkout / "raft_threads").rglob("[!.]*.py")):
+        parts = [part for part in file.relative_to(checkout).with_suffix("").parts if part != "__init__"]
         if any(part[0] == "_" and part != "__main__" for part in parts) or len(parts) == 1:
             continue
         try:
@@ -77,8 +85,27 @@ if __name__ == "__main__":
         except ImportError as error:  # it needs an extra, or runs only in a browser
             print(f"{file}: {error}", file=sys.stderr)
             continue
-        words = [".".join(parts[1:])]
+        words = []
         for name, thing in public_names(found, file.read_text(encoding="utf-8")):
             arguments = arguments_of(thing)
             words.append(name if arguments is None else f"{name}({','.join(arguments)})")
-        print(*words)
+        yield ".".join(parts[1:]), words
+
+
+def recorded_names():
+    """Return the record: the words of each module."""
+    return {module: words for module, *words in map(str.split, RECORD.read_text(encoding="utf-8").splitlines())}
+
+
+def add_to_record(names):
+    record = recorded_names()
+    for module, words in names:
+        record[module] = sorted({*record.get(module, ()), *words})
+    lines = [" ".join([module, *record[module]]) + "\n" for module in sorted(record)]
+    RECORD.write_bytes("".join(lines).encode())
+
+
+if __name__ == "__main__":
+    if len(sys.argv) != 2 or not Path(sys.argv[1], "raft_threads").is_dir():
+        sys.exit("Name the checkout of a release: the folder that contains raft_threads.")
+    add_to_record(names_in(Path(sys.argv[1]).resolve()))

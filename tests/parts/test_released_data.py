@@ -23,12 +23,9 @@ from raft_threads.state_machine import append_command, increment_command
 
 RELEASED = Path(__file__).resolve().parent.parent / "released"
 BEFORE_A_SNAPSHOT, FORMAT_2, FORMAT_3 = "format-2-before-a-snapshot", "format-2", "format-3"
-LATER_RELEASES = (
-    "0.4.0 0.5.0 0.6.0 0.7.0 0.7.1 0.7.2 "
-    "0.8.0 0.8.1 0.8.2 0.8.3 0.8.4 0.8.5 0.8.6 0.8.7 0.8.8 0.8.9 0.8.10 0.8.11 0.8.12"
-).split()
-OF_LATER_RELEASES = [f"format-3-of-{version}" for version in LATER_RELEASES]
-DIRECTORIES = [BEFORE_A_SNAPSHOT, FORMAT_2, FORMAT_3, *OF_LATER_RELEASES]
+# Release 0.4.0 wrote this one. Later releases write the same bytes, except for the cluster's random id and the port.
+WITH_ONE_SERVER = "format-3-with-one-server"
+DIRECTORIES = [BEFORE_A_SNAPSHOT, FORMAT_2, FORMAT_3, WITH_ONE_SERVER]
 # Each directory's keys and values, and commands that its sessions remember: client, command, answer.
 FIRST_ITEMS = {"colour": "blue", "counter": "3"}
 FIRST_ANSWERS = [(4, increment_command("counter", 3), b'{"ok":true,"value":"3"}')]
@@ -73,7 +70,7 @@ def test_term_vote_and_every_entry_are_there(name: str, tmp_path: Path) -> None:
         (BEFORE_A_SNAPSHOT, FIRST_ITEMS, FIRST_ANSWERS),
         (FORMAT_2, ITEMS, ANSWERS),
         (FORMAT_3, ITEMS, ANSWERS),
-        *[(name, LATER_ITEMS, LATER_ANSWERS) for name in OF_LATER_RELEASES],
+        (WITH_ONE_SERVER, LATER_ITEMS, LATER_ANSWERS),
     ],
 )
 def test_its_server_has_every_key_and_session_and_goes_on_to_serve(
