@@ -99,11 +99,12 @@ def wrong_outcomes(follower: State, request: AppendEntries) -> dict[Outcome, str
     wrong: dict[Optional[Outcome], str] = {}
     for rule in map(RULES.__getitem__, RECEIVER):
         with rule.left_out():
-            wrong.setdefault(outcome_of(follower, request), f"would be right without {rule.id}: {rule.says}")
+            wrong.setdefault(outcome_of(follower, request), f"comes from this mistake in {rule.id}: {rule.does}")
     if not right.success:
         cut = right._replace(terms=right.terms[: max(follower.commit_index, request.prev_log_index - 1)])
-        wrong.setdefault(cut, "deletes entries that don't conflict with any new entry (F2.AppendEntries.3).")
-        wrong.setdefault(right._replace(success=True), "would tell the leader that the follower stores the entries.")
+        wrong.setdefault(cut, "deletes entries, but a follower that rejects a request leaves its log alone.")
+        accepted = right._replace(success=True)
+        wrong.setdefault(accepted, "would tell the leader that the follower has accepted the request.")
     return {outcome: mistake for outcome, mistake in wrong.items() if outcome is not None and outcome != right}
 
 
@@ -117,13 +118,24 @@ def reason(follower: State, request: AppendEntries) -> str:
         held = f"has no entry {index}" if term is None else f"has an entry {index} of term {term}"
         return f"Rule 2: prev_log_index is {index}, prev_log_term {request.prev_log_term}, but {follower.id} {held}."
     conflict = replication.first_conflict(log, request.entries)
-    last_new, commit_index = replication.last_new_index(request), follower.commit_index
-    appends = conflict or last_new > log.last_index
-    reached = min(request.leader_commit, last_new)
+    appends = conflict or replication.last_new_index(request) > log.last_index
     return (
         f"Rule 2: {f'entry {index} matches' if index else 'no entry comes before the new ones'}. "
         f"Rule 3: {f'entry {conflict} conflicts: delete it, and all that follow it' if conflict else 'no conflict'}. "
         f"Rule 4: {'append the entries that are missing' if appends else 'no entry is missing'}. "
-        f"Rule 5: min(leader_commit, index of last new entry) is {reached}, "
-        f"{'the new commit_index' if reached > commit_index else f'and commit_index is already {commit_index}'}."
+        f"Rule 5: {_effect_of_rule_5(follower.commit_index, request)}"
     )
+
+
+def _effect_of_rule_5(commit_index: int, request: AppendEntries) -> str:
+    """Return what becomes of `commit_index`, and say so if we deviate from the letter of Fig. 2 there."""
+    reached = min(request.leader_commit, replication.last_new_index(request))
+    minimum = f"min(leader_commit, index of last new entry) is {reached}"
+    if reached > commit_index:
+        return f"{minimum}, the new commit_index."
+    if reached < commit_index < request.leader_commit:
+        return (
+            f"{minimum}. To the letter, the rule would lower commit_index from {commit_index} to {reached}, "
+            "but commit_index never decreases."
+        )
+    return f"{minimum}, and commit_index is already {commit_index}."
