@@ -224,7 +224,9 @@ class CommitAdvanced(Event):
         first, last = self.previous + 1, self.state.commit_index
         short = f"commits {range_text(first, last)}"
         if self.state.role is Role.LEADER:
-            why = f"A majority of the servers stores entry {last}."
+            # This states the rule, not the entry's term: a leader without F2.Leaders.4 commits older entries, too.
+            enough = "That is enough only for an entry of the leader's own term."
+            why = f"A majority of the servers stores entry {last}. {enough}"
             return Words(f"commits {span_text(first, last)}", short, why, "F2.Leaders.4", size=2, mark="commit")
         sentence = f"learns that {span_text(first, last)} {'is' if first == last else 'are'} committed"
         if last == self.state.last_included_index:

@@ -170,6 +170,14 @@ def test_a_follower_learns_of_a_commit_from_a_snapshot_or_from_an_append_entries
     assert events.CommitAdvanced("n1", 0.0, state, commit_index - 1).words().why.startswith(source)
 
 
+def test_the_reason_for_a_commit_says_that_a_majority_is_enough_only_in_the_leaders_term():
+    """Fig. 8. It does not say that this entry has that term, which is false where F2.Leaders.4 is left out."""
+    state = NOW._replace(role=Role.LEADER, commit_index=2)
+    assert events.CommitAdvanced("n1", 0.0, state, 1).words().why == (
+        "A majority of the servers stores entry 2. That is enough only for an entry of the leader's own term."
+    )
+
+
 def test_of_messages_orders_and_chunks_are_told_and_heartbeats_are_not() -> None:
     """Diss. §3.10; §7, Fig. 13."""
     messages = (
