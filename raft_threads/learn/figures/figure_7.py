@@ -27,8 +27,6 @@ LEADER = "L"
 FOLLOWERS = ("a", "b", "c", "d", "e", "f")
 SERVERS = (LEADER, *FOLLOWERS)
 REFUSED = ("accepted", "rejected once", "rejected twice")
-# How L has gone back, by the entries that (f) did not have. A learner's leader may do it in any way.
-_WAYS_BACK = {(10, 6): ", a whole term at a time", (10, 9, 8, 7, 6, 5, 4): ", one entry at a time"}
 
 
 def play(player: Player) -> None:
@@ -72,13 +70,12 @@ def play(player: Player) -> None:
     )
     wait_until_logs_match(cluster)
     notes = {follower: _rejected(count) for follower, count in refusals(cluster).items()}
-    way_back = _WAYS_BACK.get(tuple(_rejected_indexes(cluster, "f")), "")
     player.show(
         "The repair: L finds where each log agrees with its own",
         draw(cluster, annotated(player, notes)),
         "L's first AppendEntries checks for entry 10 from term 6. (a), (b) and (e) had no entry 10, and (f) had one "
-        f"from term 3, so they rejected it. After each rejection L went back{way_back} (§5.3). The extra "
-        "entries of (c) and (d) conflict with nothing yet, so they stay for now.",
+        f"from term 3, so they rejected it. {_way_back(cluster)} The extra entries of (c) and (d) conflict with "
+        "nothing yet, so they stay for now.",
         [
             Stop(replication.refusal_with_conflict),
             Stop(replication.index_to_try_next),
@@ -188,6 +185,19 @@ def _rejected_indexes(cluster: SimulatedCluster, follower: str) -> list[int]:
         if (event.peer, event.state.term) == (follower, 8) and isinstance(event.message, AppendEntries)
         if isinstance(event.reply, AppendEntriesReply) and not event.reply.success
     ]
+
+
+def _way_back(cluster: SimulatedCluster) -> str:
+    """Return how L has gone back in the logs of (e) and (f). A learner's leader may do it in any way."""
+    rejected = (_rejected_indexes(cluster, "e"), _rejected_indexes(cluster, "f"))
+    if rejected == ([10, 7], [10, 6]):
+        return (
+            "After each rejection L went back (§5.3). Where a log was too short, L went straight to its end. "
+            "For (f), L went back a whole term at a time."
+        )
+    if rejected == ([10, 9, 8, 7, 6], [10, 9, 8, 7, 6, 5, 4]):
+        return "After each rejection L went back, one entry at a time (§5.3)."
+    return "After each rejection L went back (§5.3)."
 
 
 def _rejected(count: int) -> str:

@@ -97,7 +97,7 @@ def test_a_command_that_only_mentions_a_later_section_is_not_rejected(say, tmp_p
     ("back", "says"),
     [
         ("me.next_index[peer] - 1", r"rejected 7 times .* L went back, one entry at a time \(§5.3\)"),
-        ("1", r"rejected once \[ .* L went back \(§5.3\)"),
+        ("1", r"rejected once \[ .* L went back \(§5.3\)\. The extra"),
     ],
 )
 def test_figure_7_says_how_the_learners_leader_has_gone_back(say, tmp_path, back, says):
@@ -106,8 +106,9 @@ def test_figure_7_says_how_the_learners_leader_has_gone_back(say, tmp_path, back
     assert re.search(says, " ".join(run(say, tmp_path, "figure-7").out.split()))
 
 
-def test_with_our_own_leader_figure_7_goes_back_a_whole_term_at_a_time(say):
-    assert "L went back, a whole term at a time" in " ".join(say("run_demo.py figure-7").out.split())
+def test_our_own_leader_in_figure_7_goes_to_the_end_of_a_short_log_and_for_f_back_a_whole_term_at_a_time(say):
+    said = " ".join(say("run_demo.py figure-7").out.split())
+    assert "Where a log was too short, L went straight to its end. For (f), L went back a whole term at a time." in said
 
 
 @pytest.mark.skipif(sys.version_info[:3] == (3, 13, 0), reason="its pdb gives the program no options")
