@@ -97,8 +97,8 @@ def play(player: Player) -> None:
     player.show(
         "C_new is committed: S1, which is not in it, steps down, and S4 is elected",
         draw(deciders),
-        "S1 led the cluster to the end of the change, and did not count itself in majorities (§6, the second "
-        "issue). S2 never gets C_new. It can be shut down.",
+        "S1 led the cluster to the end of the change, but while it was committing C_new, it did not count itself in "
+        "majorities (§6, the second issue). S2 never gets C_new. It can be shut down.",
         [Stop(membership.step_down_if_removed, "state.id not in state.configuration")],
     )
 

@@ -12,6 +12,7 @@ from raft_threads.server.options import Options
 
 SERVERS = ("S1", "S2", "S3")
 SMALL_CHUNKS = Options(max_chunk_bytes=100)
+_NEW_RUN = "This is a new run, so terms and logs have started over."
 
 
 def play(player: Player) -> None:
@@ -78,7 +79,8 @@ def play_retain(player: Player) -> None:
     player.show(
         "S3 stores entry 3, but its reply is late, and S1 has compacted that entry",
         draw(cluster),
-        "S1 still believes that S3 lacks entry 3. So it is about to send a snapshot, although S3 has every entry.",
+        f"{_NEW_RUN} S1 still believes that S3 lacks entry 3. So it is about to send a snapshot, although S3 has "
+        "every entry.",
         [Stop(compaction.discard_what_it_replaces)],
     )
     mark = cluster.stream.mark()
@@ -141,8 +143,8 @@ def play_stale(player: Player) -> None:
     player.show(
         "S3 rejects a chunk from a deposed leader",
         [*draw_chunks(cluster, 0), "", *draw(cluster)],
-        "The chunk is from term 1. S3 is in term 2, which S2 leads, so it replies immediately (rule 1). S1 discovers "
-        "the newer term in the reply, and becomes a follower.",
+        f"{_NEW_RUN} The chunk is from term 1. S3 is in term 2, which S2 leads, so it replies immediately (rule 1). "
+        "S1 discovers the newer term in the reply, and becomes a follower.",
         [
             Stop(election.is_stale, "term < state.current_term"),
             Stop(compaction.handle_install_snapshot_reply, "reply.term > state.current_term"),

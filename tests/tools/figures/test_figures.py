@@ -230,6 +230,13 @@ def test_figure_8_commits_nothing_but_entry_1_until_e() -> None:
     assert refused.servers["S5"].role == "candidate"
 
 
+def test_figure_8_draws_the_state_machine_that_its_caption_mentions() -> None:
+    moment = scene("figure-8", "(c)")
+    assert "S1's state machine is empty" in moment.look
+    assert moment.servers["S1"].items == {}
+    assert moment.picture[-1] == "state machine of S1: empty"
+
+
 def test_in_figure_9_the_voter_in_both_majorities_refuses() -> None:
     """Fig. 9, §5.4.3: S3 has accepted the entry, and S5 asks it; only a server that has the entry is elected."""
     committed, refused, elected = played("figure-9")
@@ -333,3 +340,8 @@ def test_figure_13_plays_a_log_that_is_discarded_one_whose_tail_is_kept_and_a_re
     refused = scene("figure-13", "S3 rejects a chunk")
     assert refused.servers["S3"].snapshot_index == 0 and refused.servers["S1"].role == "follower"
     assert [server.term for server in refused.servers.values()] == [2, 2, 2]
+
+
+def test_figure_13_says_where_a_new_run_begins() -> None:
+    """Otherwise terms seem to go back, and logs to lose committed entries."""
+    assert [number for number, moment in enumerate(played("figure-13"), 1) if "a new run" in moment.look] == [3, 5]
