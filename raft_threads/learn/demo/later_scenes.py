@@ -102,8 +102,9 @@ def keep_out_a_removed_server(show: Show, cluster: Cluster, leader: str) -> None
     stage.scene(
         f"{removed} is disconnected, and then removed",
         "§6, the third issue",
-        f"{removed} does not know that it was removed. When it is back, it gets no heartbeats. It times out again and "
-        "again, and asks for votes in new terms. The others hear from their leader, and ignore these requests.",
+        f"{removed} does not know that it was removed. When it is back, it gets no heartbeats. So it times out, and "
+        "asks for votes in a new term. The others hear from their leader, and ignore these requests. "
+        f"{removed} would try again after each timeout, so we crash it.",
     )
     cluster.isolate(removed)
     cluster.remove(removed)
