@@ -23,6 +23,7 @@ from terminals import Terminal
 
 from raft_threads.__main__ import main_of_demo as main
 from raft_threads.cli.commands import LEARNING
+from raft_threads.cli.hints import hint
 from raft_threads.learn.clusters.cluster import Cluster
 from raft_threads.learn.demo import cli, story
 from raft_threads.learn.demo.scenarios import SCENARIOS, Scenario
@@ -293,7 +294,7 @@ def test_election_prints_nothing_but_its_own_lines() -> None:
     """Programs may read them, so it gets no explanation but one, at the end."""
     others = [line for line in play("election").splitlines() if line and " [INFO] " not in line]
     assert others == [
-        "   This log keeps the wording of the Rust program that this project began with.",
+        f"   This is a plain server log. `{hint('story')}` explains each step.",
         "   ok  server_1 leads and all others follow it",
         "   ok  Election Safety: no term had two leaders",
     ]
