@@ -13,7 +13,7 @@ from raft_threads.server.events.recorder import EventRecorder
 from raft_threads.server.network.keys import ClusterKey
 from raft_threads.server.process.raft_server import KeyValueServer
 
-KEY_FILE = str(Path(__file__).parent.parent / "helpers" / "cluster.pem")
+KEY_FILE = str(Path(__file__).parent.parent / "helpers" / "keys" / "cluster.pem")
 REMEDY = "a slow link or disk needs a longer election timeout"
 REASONS = {
     "late": f"accepted our connection, but did not answer in time (timed out); if that continues, {REMEDY}",

@@ -13,7 +13,7 @@ from systems import IS_WINDOWS
 from raft_threads.server.network.addresses import format_cluster
 
 pytestmark = pytest.mark.usefixtures("patient_clients")
-KEY = ["--key-file", str(Path(__file__).parents[1] / "helpers" / "cluster.pem")]
+KEY = ["--key-file", str(Path(__file__).parents[1] / "helpers" / "keys" / "cluster.pem")]
 NAME = ["--cluster-name", "mine"]
 
 

@@ -235,7 +235,7 @@ def test_status_says_that_the_name_or_the_key_file_is_missing(tmp_path, say):
     with serving(tmp_path / "named") as (server, _):
         rows, notes = status(say, server.cluster, "--cluster-name", "other")
         assert rows["n1"][1] == "unreachable" and "this is cluster 'raft', not 'other'" in notes
-    key = ClusterKey(str(Path(__file__).parents[1] / "helpers" / "cluster.pem"))
+    key = ClusterKey(str(Path(__file__).parents[1] / "helpers" / "keys" / "cluster.pem"))
     with serving(tmp_path / "locked", key=key) as (server, _):
         assert "key file" in status(say, server.cluster)[1]
 

@@ -30,7 +30,7 @@ from raft_threads.server.network.tcp_transport import TcpTransport
 from raft_threads.server.network.transport import PeerDidNotAnswer, RequestRefused
 from raft_threads.server.network.wire import Message
 
-KEY_FILE = str(Path(__file__).parents[1] / "helpers" / "cluster.pem")
+KEY_FILE = str(Path(__file__).parents[1] / "helpers" / "keys" / "cluster.pem")
 WELCOME = line({"type": "welcome", "cluster": "raft", "id": "n2"})
 VOTE_REPLY = line({"type": "request_vote_reply", "term": 1, "vote_granted": True})
 
