@@ -11,6 +11,7 @@ from raft_threads.entry_format import MAX_COMMAND_BYTES
 from raft_threads.server.network.client_messages import CommandResult
 from raft_threads.server.network.wire import encode, read_message
 from raft_threads.state_machine import KeyValueStore, decode_result
+from raft_threads.store_format import MAX_COUNTER
 
 GET, INCREMENT = state_machine.get_command("x"), state_machine.increment_command("x")
 NOT_A_COMMAND = b'{"ok":false,"error":"not a command of the key-value store"}'
@@ -142,7 +143,7 @@ def test_a_value_that_is_no_number_is_not_incremented(text):
 def test_a_counter_ends_where_64_bits_end(sign):
     """Ours, not the paper's: a result has a limited size."""
     store, last = KeyValueStore(), str(sign * (2**63 - 1))
-    to_the_end = state_machine.increment_command("x", sign * state_machine.MAX_COUNTER)
+    to_the_end = state_machine.increment_command("x", sign * MAX_COUNTER)
     further, back = state_machine.increment_command("x", sign), state_machine.increment_command("x", -sign)
 
     result = store.apply(to_the_end)

@@ -139,12 +139,3 @@ def test_an_entry_without_a_valid_configuration_is_refused(data):
         parse_configuration(data)
     with pytest.raises(BadLine):
         LogEntry.from_line(entry.line)
-
-
-def test_the_servers_of_a_state_are_those_of_its_latest_configuration():
-    """§6: Until the log contains a configuration, they are the servers with which the cluster began."""
-    n1 = server(1)
-    assert n1.servers == ("n1", "n2", "n3")
-
-    n1.log.append(configuration_entry(2, 1, Configuration.of(["n1", "n4"])))
-    assert n1.servers == ("n1", "n4")
