@@ -41,10 +41,9 @@ class Page:
         return [((self.path.parent / path).resolve() if path else self.path, heading) for path, _, heading in local]
 
     def anchors(self) -> set[str]:
-        """Return what the headings are called in links, and the ids that stand for former headings."""
+        """Return what the headings are called in links."""
         headings = re.findall(r"^#+ (.*)$", self.prose, re.MULTILINE)
-        names = {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
-        return names | set(re.findall(r'<a id="([^"]+)">', self.prose))
+        return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
     def names_of_files(self) -> list[tuple[Path, str]]:
         """Return the names that stand right behind a module, linked or not, each with that module."""

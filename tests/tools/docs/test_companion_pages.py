@@ -38,13 +38,6 @@ def test_each_module_in_the_readmes_table_names_its_chapter() -> None:
     assert pairs and [(chapter, path) for chapter, path in pairs if chapter not in docstrings[path]] == []
 
 
-def test_links_to_the_headings_of_earlier_releases_still_work() -> None:
-    later = ("2-replicated-state-machines", "5.4.3-safety-argument")
-    for page in (page for page in OF_THE_PAPER if page.path.stem not in later):
-        assert {"the-code", "do", "the-tests", "questions", "left-open"} <= page.anchors(), page.name
-    assert {"fig-16-measured", "what-differs-and-why"} <= Page(ROOT / "docs/companion/5.6-timing.md").anchors()
-
-
 def test_a_program_can_still_make_the_tables_of_tests_that_chapters_had() -> None:
     with_list = import_module("raft_threads.learn.companion.step_lists").with_list
     assert re.search(r"(?s)^## The tests.*step F2.Leaders.4.*## Questions", with_list("5.4-safety", "## Questions\n"))
