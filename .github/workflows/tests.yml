@@ -54,7 +54,8 @@ jobs:
       - run: python run_demo.py
       - run: python run_demo.py processes
       - run: python -m raft_threads.first_server
-      # The test command of docs/README.md. It begins with `py` there, but that would ignore the version chosen above.
+      # The test command of docs/releases-and-systems.md. It begins with `py` there, but that would ignore the version
+      # chosen above.
       - run: python -m venv .venv
       - run: .venv\Scripts\python -m pip install -q pytest pytest-timeout
       - run: .venv\Scripts\python -m pytest

@@ -351,6 +351,7 @@ def _without_terms_before_the_first_election(lines: list[Line], shows_new_leader
         return lines
     election = next((position for position, line in enumerate(lines) if _is_in_first_election(line)), 0)
     # A slow server may print term 1 late. Then a leader that the run before didn't have shows an earlier election.
+    # But its line may still be a late one if it prints an earlier term afterwards, or if only others print their start.
     leaders = [line for line in lines[:election] if shows_new_leader(line)]
     won = {_term_in(line) for line in leaders if not _falls_back(line, lines) and not _has_no_start(line, lines)}
     election = next((position for position, line in enumerate(lines) if _term_in(line) in won), election)

@@ -206,10 +206,11 @@ def test_the_benchmarks_parts_are_those_of_the_page() -> None:
 
 
 def test_the_readmes_test_command_is_what_ci_runs_word_for_word() -> None:
-    """`.ci/run` calls it. The demo and the tests are the README's first two boxes."""
-    commands = re.findall(r"```\n(.*?)\n```", (ROOT / "README.md").read_text(encoding="utf-8"), re.DOTALL)
-    assert commands[0] == "python3 run_demo.py"
-    assert commands[1] in (ROOT / ".ci" / "run").read_text(encoding="utf-8").splitlines()
+    """`.ci/run` calls it. The README's first boxes are the demo, the short test command, and the full one."""
+    demo, short, full, *_ = re.findall(r"```\n(.*?)\n```", (ROOT / "README.md").read_text(encoding="utf-8"), re.DOTALL)
+    assert demo == "python3 run_demo.py"
+    assert short == f"{full} tests/paper tests/cluster"
+    assert full in (ROOT / ".ci" / "run").read_text(encoding="utf-8").splitlines()
 
 
 def test_the_readme_shows_grants_vote_as_it_is_in_the_code() -> None:
