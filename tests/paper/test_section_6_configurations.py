@@ -1,7 +1,7 @@
 """§6: what a configuration decides, which one a server uses, and how it is written in the log."""
 
 import pytest
-from drawing import FIVE, THREE, configuration_entry, configured, joint, server, subsets_of
+from drawing import FIVE, THREE, configuration_entry, configured, joint, subsets_of
 
 from raft_threads.configuration import Configuration, Member, format_configuration, parse_configuration
 from raft_threads.entry_format import BadLine
