@@ -333,9 +333,3 @@ def a_path_finds_files_by_a_pattern():
     folder = folder_with_files()
     listings = folder.glob("*.log"), folder.rglob("*.log"), pathlib.Path().glob("*/*.txt"), folder.glob("*.none")
     return [sorted((str(each), each.read_bytes()) for each in listing) for listing in listings]
-
-
-@program
-def a_path_is_walked_in_the_pythons_that_can():
-    folder = folder_with_files()
-    return outcome(lambda: [(str(each), folders, sorted(files)) for each, folders, files in folder.walk()])

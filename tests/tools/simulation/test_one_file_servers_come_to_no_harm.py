@@ -103,6 +103,13 @@ def test_a_traceback_that_a_server_prints_is_shown_only_for_a_single_seed(simula
     assert code == 0 and "Traceback" not in errors and "KeyError" not in errors
 
 
+def test_a_server_that_redirects_its_errors_to_a_file_redirects_no_other_servers(simulate):
+    redirects = "if name == 'n1': sys.stderr = open('errors', 'w', encoding='utf-8')\n        time.sleep(0.01)"
+    prints = "import traceback; traceback.print_exception(KeyError, KeyError(name), None)"
+    code, _, errors = simulate(STARTS, f"{redirects}; {prints}; {STARTS}")
+    assert (code, sorted(errors.splitlines())) == (0, ["KeyError: 'n2'", "KeyError: 'n3'"])
+
+
 @pytest.mark.parametrize(
     ("line", "harm"),
     [

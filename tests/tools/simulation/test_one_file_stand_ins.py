@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 import socket
+import sys
 from pathlib import Path
 
 import pytest
@@ -73,6 +74,20 @@ def test_a_connect_that_does_not_block_fails_at_once_if_no_server_listens():
     """A real one raises BlockingIOError. The page states this limit."""
     lines = "near = socket.socket()", "near.setblocking(False)", "try: near.connect(('127.0.0.1', 9))"
     assert simulated(*lines, "except OSError as error: return type(error)") is ConnectionRefusedError
+
+
+@pytest.mark.skipif(
+    sys.version_info < (3, 13), reason="before that, a listing has always shown only the simulated disk"
+)
+def test_a_listing_shows_the_files_beside_the_server_that_it_can_read(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "data").mkdir()
+    for name in ("read.json", "unread.json", "deleted.json", "n1.json"):
+        (tmp_path / "data" / name).touch()
+    lines = "import pathlib", "data = pathlib.Path('data')", "first = sorted(each.name for each in data.iterdir())"
+    uses = "(data / 'read.json').read_bytes()", "(data / 'deleted.json').unlink()", "(data / 'new.json').touch()"
+    first, then = simulated(*lines, *uses, "return first, sorted(each.name for each in data.glob('*.json'))")
+    assert (first, then) == (["deleted.json", "read.json", "unread.json"], ["new.json", "read.json", "unread.json"])
 
 
 def names_in_the_rows_of_refusals():

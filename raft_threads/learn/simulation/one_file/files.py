@@ -50,13 +50,20 @@ class Disk:
         if isinstance(path, int) or path in self._paths:
             return self._paths.get(path, path)
         real = os.path.abspath(os.fsdecode(path))
-        inside = real if real.startswith(self._root) else self._root + os.path.splitdrive(real)[1]
+        inside = self._place_of(real)
         if os.path.isdir(os.path.dirname(real)):
             os.makedirs(os.path.dirname(inside), exist_ok=True)
         if inside not in self._paths.values() and (original := self._real_file(os.fsdecode(path))):
             self._copy(original, inside)
         self._paths[path] = inside
         return inside
+
+    def _place_of(self, real: str) -> str:
+        return real if real.startswith(self._root) else self._root + os.path.splitdrive(real)[1]
+
+    def would_copy(self, path: str) -> bool:
+        """Return whether `path` is a file beside the server that it may read, and has not asked for yet."""
+        return self._place_of(os.path.abspath(path)) not in self._paths.values() and self._real_file(path) is not None
 
     def _copy(self, original: str, inside: str) -> None:
         content = pathlib.Path(original).read_bytes()
@@ -208,15 +215,14 @@ class Path(type(pathlib.Path())):  # type: ignore[misc]
 
         def iterdir(self) -> Iterator[Any]:
             """Return what is in this folder."""
-            return map(self.joinpath, os.listdir(self))
+            found = list(self.glob("*"))
+            if not found:
+                os.listdir(self)  # raises an error if there is no such folder
+            return iter(found)
 
         def glob(self, pattern: Any, **how: Any) -> Iterator[Any]:
-            """Return the paths below this folder that match `pattern`. `rglob` calls this, too."""
-            inside = pathlib.Path(os.fspath(self))
-            return (self / found.relative_to(inside) for found in inside.glob(pattern, **how))
-
-        def walk(self, *how: Any, **more: Any) -> Iterator[Any]:
-            """Yield this folder and those below it, each with the names of its folders and files."""
-            inside = pathlib.Path(os.fspath(self))
-            for folder, folders, files in inside.walk(*how, **more):
-                yield self / folder.relative_to(inside), folders, files
+            """Return the paths that match `pattern`, on the disk and beside the server. `rglob` calls this, too."""
+            inside, real = pathlib.Path(os.fspath(self)), pathlib.Path(str(self))
+            on_disk = [self / found.relative_to(inside) for found in inside.glob(pattern, **how)]
+            beside = [Path(found) for found in real.glob(pattern, **how) if disk().would_copy(str(found))]
+            return iter(dict.fromkeys([*on_disk, *beside]))

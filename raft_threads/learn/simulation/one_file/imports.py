@@ -197,6 +197,21 @@ class _OfTheRunningServer(ModuleType):
         return getattr(thread and thread.process.modules.get(self.__name__), name)
 
 
+class _Sys(ModuleType):
+    """Stands in for `sys`. A server that redirects its output redirects only its own, since a crash closes the file."""
+
+    def __getattr__(self, name: str) -> Any:
+        world = World.current
+        thread = world.threads.get(world.scheduler.current)
+        if thread is not None and name in thread.process.streams:
+            return thread.process.streams[name]
+        return world.hidden_streams.get(name) or getattr(sys, name)
+
+    def __setattr__(self, name: str, value: Any) -> None:
+        names = World.current.me.process.streams if name in ("stdout", "stderr") else vars(self)
+        names[name] = value
+
+
 FIRST_SERVER = str(pathlib.Path(__file__).resolve().parents[3] / "first_server.py")
 
 
@@ -323,7 +338,8 @@ def stand_ins() -> dict[str, Any]:
     of_os |= dict.fromkeys(("fsync", "fdatasync"), lambda file: files.disk().sync(file))
     of_os |= {"open": lambda *how, **more: files.disk().open_descriptor(*how, **more)}
     of_os["register_at_fork"] = lambda **functions: None
-    of_sys = {"__getattr__": lambda name: World.current.hidden_streams.get(name) or getattr(sys, name)}
+    simulated_sys = _Sys("sys")
+    vars(simulated_sys).update(path=[], argv=["server.py"], stdin=Refused("sys.stdin"))
     of_os["path"] = new_module("os.path", of_path, os.path)
     return {
         "threading": simulated,
@@ -338,5 +354,5 @@ def stand_ins() -> dict[str, Any]:
         "builtins": new_module("builtins", {"open": open_file}, builtins),
         "atexit": new_module("atexit", {"register": lambda function, *_, **more: function}, atexit),  # servers crash
         "pathlib": new_module("pathlib", {"Path": files.Path}, pathlib),
-        "sys": new_module("sys", {"path": [], "argv": ["server.py"], "stdin": Refused("sys.stdin"), **of_sys}),
+        "sys": simulated_sys,
     }

@@ -71,6 +71,8 @@ class Process(Group):
         # The modules of the server's own files, by name, and whether the main one is still being executed.
         self.modules: dict[str, Any] = {}
         self.is_loading = False
+        # What it has assigned to `sys.stdout` and `sys.stderr`, by their names.
+        self.streams: dict[str, Any] = {}
         self.sockets: list[Any] = []
         self.socket_timeout: Optional[float] = None
         # The threads that wait for the network, each with a function that says whether its wait is over.

@@ -142,7 +142,8 @@ class World:
         """Return the time that the servers see, in nanoseconds.
 
         Our clock can stand exactly on a deadline, and then a wait for the time that is left returns at once, forever. A
-        real clock moves on while such a loop runs. So ours does, too, but not far enough to end a busy loop.
+        real clock moves on while such a loop runs. So ours does, too, but by less than 20 ms at one instant: a loop
+        that would spin for longer is rejected as busy.
         """
         self.count()
         if self.operations > _MANY_AT_ONE_INSTANT and not self.is_looking():
