@@ -12,14 +12,17 @@ from collections.abc import Iterator
 from typing import Any, Callable
 
 from raft_threads.learn.checks import edn
-from raft_threads.learn.checks.histories import NAMES, BadHistory, History, with_names_in_lower_case
+from raft_threads.learn.checks.histories import NAMES, TYPES, BadHistory, History, with_names_in_lower_case
 from raft_threads.server.system.text_files import encoding_of
 
 NANOSECONDS = 1e9
 _MAP_OF_EDN = re.compile(r"[\[(]?\s*(?:#[\w.]+\s*)?\{\s*:")
+_TYPE = "|".join(TYPES)
+# Only before an operation that we know, because `:INFO` may also be the level of an ordinary line in a log.
+_TYPE_IN_ANY_CASE = rf"(?i:(?:{_TYPE})(?=\s+:(?:{'|'.join(NAMES)})\s))"
 # A line of Jepsen's history.txt or jepsen.log: process, type, operation and value. It begins with a whole word:
 # otherwise the search would start again at each letter of a long word, and take quadratic time.
-_LINE_OF_JEPSEN = re.compile(r"(?<!\S)(\S+)\s+:(invoke|ok|fail|info)\s+:(\S+)\s+(\S.*)", re.IGNORECASE)
+_LINE_OF_JEPSEN = re.compile(rf"(?<!\S)(\S+)\s+:({_TYPE}|{_TYPE_IN_ANY_CASE})\s+:(\S+)\s+(\S.*)")
 
 
 def read_history(content: bytes) -> History:
@@ -81,7 +84,7 @@ def _lines_of_jepsen(text: str) -> Iterator[tuple[int, Any]]:
         if match is None:
             continue
         process, type, f, value = match.groups()
-        if process == ":nemesis" and f.lower() not in NAMES:
+        if process == ":nemesis" and f not in NAMES:
             continue  # its value can be any object of Clojure or Java
         try:
             process, value = edn.read_value(process, 0)[0], edn.read_value(value, 0)[0]

@@ -79,16 +79,20 @@ def test_jepsens_log_is_read() -> None:
 
 
 LOG = "0 :invoke :cas [1 2]\n:nemesis :info :start #object[x]\n0 :ok :cas [1 2]\n1 :invoke :write 3\n1 :fail :write 3"
-NAMED_NEMESIS = LINES.replace('"process": 1', '"process": "nemesis"')
 
 
 @pytest.mark.parametrize("case", [str.upper, str.title])
-@pytest.mark.parametrize(
-    "text", [LINES, json.dumps(EVENTS), NAMED_NEMESIS, EDN, LOG], ids=["lines", "array", "nemesis", "EDN", "log"]
-)
+@pytest.mark.parametrize("text", [LINES, json.dumps(EVENTS), EDN, LOG], ids=["lines", "array", "EDN", "log"])
 def test_types_and_operations_are_read_in_any_letter_case(text, case) -> None:
     printed = re.sub(r"\b(invoke|ok|fail|info|read|write|cas)\b", lambda found: case(found[0]), text)
     assert printed != text and read_history(printed.encode()).operations() == read_history(text.encode()).operations()
+
+
+@pytest.mark.parametrize(
+    "text, other", [(LINES, '{"process": "nemesis", "type": "info", "f": "Delete"}'), (LOG, "12:00 :INFO :db starts")]
+)
+def test_a_fault_or_a_log_level_with_capitals_is_no_operation(text, other) -> None:
+    assert read_history(f"{text}\n{other}".encode()).operations() == read_history(text.encode()).operations()
 
 
 def test_keys_and_values_keep_their_case_in_a_history_that_go_has_printed(say, tmp_path) -> None:
