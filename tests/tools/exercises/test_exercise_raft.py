@@ -73,13 +73,13 @@ def test_a_learner_begins_with_16_empty_functions_that_name_their_rules(tmp_path
     assert named and named <= set(RULES)
 
 
-@pytest.mark.parametrize("package", ["", str(ROOT)], ids=["not installed", "installed"])
-def test_an_editors_run_button_gets_one_line_that_names_exercise_check(package: str, tmp_path: Path) -> None:
+@pytest.mark.parametrize("package, code", [("", 1), (str(ROOT), 0)], ids=["not installed", "installed"])
+def test_an_editors_run_button_gets_one_line_that_names_exercise_check(package: str, code: int, tmp_path: Path) -> None:
     assert command.main(["raft", str(tmp_path)]) == 0
     run = [sys.executable, "-S", "raft.py"]
     ran = subprocess.run(run, cwd=tmp_path, env={**os.environ, "PYTHONPATH": package}, capture_output=True, text=True)
     (line,) = ran.stderr.splitlines()
-    assert ran.returncode == 1 and "our servers call its functions" in line and "`exercise check`" in line
+    assert ran.returncode == code and "our servers call its functions" in line and "`exercise check`" in line
 
 
 def test_the_file_says_that_the_entries_of_a_request_are_a_tuple() -> None:

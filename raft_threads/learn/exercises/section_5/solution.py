@@ -28,8 +28,13 @@ would log every crash and partition.
 
 from typing import Any
 
-if __name__ == "__main__":
-    raise SystemExit("This file doesn't run by itself: our servers call its functions. Test it with `exercise check`.")
+if __name__ == "__main__":  # as with an editor's Run button
+    import importlib.util
+    import sys
+
+    print("This file is no program: our servers call its functions. Test it with `exercise check`.", file=sys.stderr)
+    if not importlib.util.find_spec("raft_threads"):  # the import below would fail
+        sys.exit(1)
 
 from raft_threads.learn.exercises.section_5.learner_api import (
     CANDIDATE,
