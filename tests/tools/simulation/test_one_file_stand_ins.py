@@ -88,6 +88,8 @@ def test_a_listing_shows_the_files_beside_the_server_that_it_can_read(tmp_path, 
     uses = "(data / 'read.json').read_bytes()", "(data / 'deleted.json').unlink()", "(data / 'new.json').touch()"
     first, then = simulated(*lines, *uses, "return first, sorted(each.name for each in data.glob('*.json'))")
     assert (first, then) == (["deleted.json", "read.json", "unread.json"], ["new.json", "read.json", "unread.json"])
+    (tmp_path / "empty").mkdir()
+    assert simulated("import pathlib", "return list(pathlib.Path('empty').iterdir())") == []
 
 
 def names_in_the_rows_of_refusals():

@@ -215,10 +215,9 @@ class Path(type(pathlib.Path())):  # type: ignore[misc]
 
         def iterdir(self) -> Iterator[Any]:
             """Return what is in this folder."""
-            found = list(self.glob("*"))
-            if not found:
-                os.listdir(self)  # raises an error if there is no such folder
-            return iter(found)
+            if not os.path.isdir(str(self)):
+                os.listdir(self)  # raises an error unless the server has made the folder
+            return self.glob("*")
 
         def glob(self, pattern: Any, **how: Any) -> Iterator[Any]:
             """Return the paths that match `pattern`, on the disk and beside the server. `rglob` calls this, too."""
