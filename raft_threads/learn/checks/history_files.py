@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from typing import Any, Callable
 
 from raft_threads.learn.checks import edn
-from raft_threads.learn.checks.histories import NAMES, TYPES, BadHistory, History, with_names_in_lower_case
+from raft_threads.learn.checks.histories import NAMES, TYPES, BadHistory, History
 from raft_threads.server.system.text_files import encoding_of
 
 NANOSECONDS = 1e9
@@ -97,9 +97,10 @@ def _from_jepsen(event: Any) -> Any:
     """Return an event in our form. Jepsen counts nanoseconds, and writes [key value] if there are several keys."""
     if not isinstance(event, dict):
         return event
-    event, value = with_names_in_lower_case(event), event.get("value")
+    event, value = dict(event), event.get("value")
     if isinstance(event.get("time"), int) and abs(event["time"]) < sys.float_info.max:
         event["time"] /= NANOSECONDS
-    if isinstance(value, list) and len(value) == 2 and (event.get("f") != "cas" or isinstance(value[1], list)):
+    is_cas = str(event.get("f")).lower() == "cas"
+    if isinstance(value, list) and len(value) == 2 and (not is_cas or isinstance(value[1], list)):
         event["key"], event["value"] = value
     return event

@@ -89,7 +89,13 @@ def test_types_and_operations_are_read_in_any_letter_case(text, case) -> None:
 
 
 @pytest.mark.parametrize(
-    "text, other", [(LINES, '{"process": "nemesis", "type": "info", "f": "Delete"}'), (LOG, "12:00 :INFO :db starts")]
+    "text, other",
+    [
+        (LINES, '{"process": "nemesis", "type": "info", "f": "Delete"}'),
+        (EDN, "{:process :nemesis, :type :info, :f :Delete}"),
+        (LOG, "12:00 :INFO :db starts"),
+    ],
+    ids=["lines", "EDN", "log"],
 )
 def test_a_fault_or_a_log_level_with_capitals_is_no_operation(text, other) -> None:
     assert read_history(f"{text}\n{other}".encode()).operations() == read_history(text.encode()).operations()
