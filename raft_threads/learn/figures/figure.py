@@ -66,6 +66,11 @@ def items_of(cluster: SimulatedCluster, server: str) -> str:
     return " ".join(f"{key}={value}" for key, value in sorted(cluster.running[server].store.items.items()))
 
 
+def draw_with_state_machine(cluster: SimulatedCluster, server: str) -> list[str]:
+    """Return all logs, and below them what the state machine of `server` holds."""
+    return [*draw_logs(cluster), "", f"state machine of {server}: {items_of(cluster, server) or 'empty'}"]
+
+
 def finish_the_instant(cluster: SimulatedCluster) -> None:
     """Let all threads do what is due now: a wait ends at the first of several events. Messages get halfway."""
     cluster.run_for(0.0005)

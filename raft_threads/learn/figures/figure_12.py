@@ -9,6 +9,7 @@ from raft_threads.learn.figures.figure import (
     NO_OP_LEFT_OUT,
     Figure,
     draw_logs,
+    draw_with_state_machine,
     items_of,
     new_cluster,
     without_the_no_op,
@@ -28,7 +29,7 @@ def play(player: Player) -> None:
     play_three_terms(cluster)
     player.show(
         "Before: S1 has seven entries, of which five are committed",
-        [*draw_logs(cluster), "", f"state machine of S1: {items_of(cluster, 'S1')}"],
+        draw_with_state_machine(cluster, "S1"),
         "S1 leads, but is disconnected, so entries 6 and 7 have not reached the others. It has applied the "
         "five committed entries to its state machine.",
         [Stop(compaction.snapshot_is_due)],
@@ -49,7 +50,7 @@ def play(player: Player) -> None:
     cluster.run_until(lambda: cluster.state("S1").last_applied == 5, "S1 has its state from the snapshot")
     player.show(
         "Why it helps: S1 crashes and restarts",
-        [*draw_logs(cluster), "", f"state machine of S1: {items_of(cluster, 'S1')}"],
+        draw_with_state_machine(cluster, "S1"),
         "S1 has loaded its state machine from the snapshot, without applying a single entry again. Entries 6 "
         "and 7 are still in its log. Only a leader can find out whether they are committed.",
         [Stop(compaction.must_reset_state_machine), Stop(compaction.record_reset)],

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from raft_threads import compaction, election, state_machine
-from raft_threads.learn.figures.figure import Figure, draw_logs, finish_the_instant, items_of, new_cluster
+from raft_threads.learn.figures.figure import Figure, draw_with_state_machine, finish_the_instant, new_cluster
 from raft_threads.learn.rules.story_player import Player, Stop
 from raft_threads.learn.simulation.cluster import SimulatedCluster
 from raft_threads.messages import AppendEntries, InstallSnapshot, InstallSnapshotReply
@@ -165,7 +165,7 @@ def wait_for_last_reply(cluster: SimulatedCluster) -> None:
 
 def draw(cluster: SimulatedCluster) -> list[str]:
     """Return all logs, and what the state machine of S3 holds."""
-    return [*draw_logs(cluster), "", f"state machine of S3: {items_of(cluster, 'S3') or 'empty'}"]
+    return draw_with_state_machine(cluster, "S3")
 
 
 def draw_chunks(cluster: SimulatedCluster, mark: int) -> list[str]:

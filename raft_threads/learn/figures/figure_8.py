@@ -12,7 +12,7 @@ from raft_threads.learn.figures.figure import (
     Figure,
     annotated,
     draw_logs,
-    items_of,
+    draw_with_state_machine,
     new_cluster,
     without_the_no_op,
 )
@@ -44,7 +44,7 @@ def play(player: Player) -> None:
     play_c(cluster)
     player.show(
         "(c) S5 has crashed; S1 leads term 4, and continues replication",
-        [*draw_logs(cluster), "", f"state machine of S1: {items_of(cluster, 'S1') or 'empty'}"],
+        draw_with_state_machine(cluster, "S1"),
         "Entry 2 (x=2) is on three of five servers, but S1 must not commit it. The entry dates from term 2, and S5 "
         "holds one from term 3, so S5 could still win an election and overwrite it. S1's state machine is empty "
         "because S1 has restarted, and has not committed anything since. Next comes (d) or (e).",
