@@ -265,6 +265,7 @@ def test_a_thread_without_the_word_target_is_blamed_on_its_own_line_and_not_on_a
 
 
 def test_a_server_with_one_way_messages_connects_anew_to_a_peer_that_has_crashed():
+    """The seeds take the faults in turn, and the crash is that of seed 1."""
     assert report_on(program(*CORRECT["one-way messages on lasting connections"]), 1).caption == ""
 
 

@@ -309,7 +309,8 @@ class SocketFile:
         """Send what was written, and close the file."""
         if self.closed:
             return
-        self.closed, end = True, self._socket.end
+        self.closed = True
+        end = self._socket.end
         try:
             if self._written and not end.world.scheduler.current.doomed:
                 end.check_can_send()

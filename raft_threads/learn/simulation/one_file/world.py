@@ -34,7 +34,7 @@ from raft_threads.state import Role
 
 # After so many operations at one instant, a thread is in a busy loop.
 MOST_AT_ONE_INSTANT = 20_000
-# After so many, a thread probably waits for the time that is left, and none is. See `World.read_clock`.
+# After so many, each reading of the clock takes a little time, so that a deadline can pass. See `World.read_clock`.
 _MANY_AT_ONE_INSTANT = 1000
 _READING_THE_CLOCK_NS = 1000
 MOST_THREADS = 1000
