@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import socket
-from collections.abc import Iterable, Sequence
-from contextlib import ExitStack
+from collections.abc import Sequence
 from typing import Callable, Optional
 
 from raft_threads.server.events.sentences import listed
@@ -18,41 +17,17 @@ HOST = "127.0.0.1"
 def choose_addresses(servers: Sequence[str], first_port: int, say: Callable[[str], None]) -> dict[str, Address]:
     """Return an address for each server: at `first_port` and the next ports, or at other free ones.
 
-    If one port is in use, all are replaced: a free one among them may belong to a crashed `serve` process. `say` gets
-    one line about that. With a `first_port` of 0, any free ports will do.
+    If one port is in use, all are replaced: a free one among them may belong to a crashed server of another demo. `say`
+    gets one line about that. With a `first_port` of 0, any free ports will do.
     """
     usual = range(first_port, first_port + len(servers))
-    busy = [port for port in usual if _is_claimed(port) or not is_free(port)] if first_port else []
+    busy = [port for port in usual if not is_free(port)] if first_port else []
     if first_port and not busy:
         return {server: Address(HOST, port) for server, port in zip(servers, usual)}
     others = free_ports(len(servers))
     if busy:
         say(f"Port {busy[0]} is in use; {listed(servers)} {'take' if len(servers) > 1 else 'takes'} {listed(others)}.")
     return {server: Address(HOST, port) for server, port in zip(servers, others)}
-
-
-def claim_ports(addresses: Iterable[Address], claims: ExitStack) -> None:
-    """Tell other clusters that these ports are taken, until `claims` is closed. Raises CannotListen if one is claimed.
-
-    A port looks free while its server is down or restarting, but the server needs it again. So a cluster binds the UDP
-    port of the same number. That leaves the TCP port to the server, and the system releases it even after `kill -9`.
-    """
-    for address in addresses:
-        try:
-            claim = claims.enter_context(socket.socket(type=socket.SOCK_DGRAM))
-            claim.bind(address)
-        except OSError as error:
-            raise CannotListen(f"cannot claim {address}: {error}") from error
-
-
-def _is_claimed(port: int) -> bool:
-    """Return whether another cluster has claimed `port`."""
-    with ExitStack() as probe:
-        try:
-            claim_ports([Address(HOST, port)], probe)
-        except CannotListen:
-            return True
-    return False
 
 
 def is_free(port: int) -> bool:

@@ -10,11 +10,10 @@ import sys
 import tempfile
 import threading
 from collections.abc import Sequence
-from contextlib import ExitStack
 from pathlib import Path
 from typing import Any, Callable, Optional, TypeVar
 
-from raft_threads.learn.clusters.free_ports import choose_addresses, claim_ports
+from raft_threads.learn.clusters.free_ports import choose_addresses
 from raft_threads.server.client.client import Client
 from raft_threads.server.network.addresses import Address, format_cluster
 from raft_threads.server.network.client_messages import ServerStatus
@@ -123,14 +122,13 @@ class ProcessCluster:
         self._hear = hear
         self._parent = parent
         self.addresses = choose_addresses(servers, first_port, say)
-        self._port_claims = ExitStack()
 
     def __enter__(self) -> ProcessCluster:
         with signals_held():
             self.directory = Path(tempfile.mkdtemp(prefix="raft_threads-", dir=self._parent))
         self.name = self.directory.name  # unique, so that the clusters on one machine never mix
         try:
-            if not self._claim_ports() or not self._start_all():
+            if not self._start_all():
                 self._say("Another program took one of the ports; the servers restart with others.")
                 self._kill_all()
                 self.addresses = choose_addresses(list(self.addresses), 0, self._say)
@@ -146,13 +144,6 @@ class ProcessCluster:
         self._kill_all()
         shutil.rmtree(self.directory, ignore_errors=True)
 
-    def _claim_ports(self) -> bool:
-        try:
-            claim_ports(self.addresses.values(), self._port_claims)
-        except CannotListen:
-            return False
-        return True
-
     def _start_all(self) -> bool:
         for server in self.addresses:
             self._start(server)
@@ -161,7 +152,6 @@ class ProcessCluster:
     def _kill_all(self) -> None:
         for server in list(self.running):
             self.kill(server)
-        self._port_claims.close()
 
     def restart(self, server: str) -> None:
         """Start a server from its files (§5.5); kill it first if it runs. Raises CannotListen if its port is taken."""
