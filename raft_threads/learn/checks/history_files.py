@@ -18,11 +18,9 @@ from raft_threads.server.system.text_files import encoding_of
 NANOSECONDS = 1e9
 _MAP_OF_EDN = re.compile(r"[\[(]?\s*(?:#[\w.]+\s*)?\{\s*:")
 _TYPE = "|".join(TYPES)
-# Only before an operation that we know, because `:INFO` may also be the level of an ordinary line in a log.
-_TYPE_IN_ANY_CASE = rf"(?i:(?:{_TYPE})(?=\s+:(?:{'|'.join(NAMES)})\s))"
 # A line of Jepsen's history.txt or jepsen.log: process, type, operation and value. It begins with a whole word:
 # otherwise the search would start again at each letter of a long word, and take quadratic time.
-_LINE_OF_JEPSEN = re.compile(rf"(?<!\S)(\S+)\s+:({_TYPE}|{_TYPE_IN_ANY_CASE})\s+:(\S+)\s+(\S.*)")
+_LINE_OF_JEPSEN = r"(?<!\S)(\S+)\s+:({type})\s+:(\S+)\s+(\S.*)"
 
 
 def read_history(content: bytes) -> History:
@@ -31,7 +29,7 @@ def read_history(content: bytes) -> History:
     begin = edn.end_of_space(text, 0)
     if _MAP_OF_EDN.match(text, begin):
         return _history_of([(line, _from_jepsen(event)) for line, event in _values(text, edn.read_value, "EDN")])
-    if text[begin : begin + 1] not in ("{", "[") and _LINE_OF_JEPSEN.search(text):
+    if text[begin : begin + 1] not in ("{", "[") and _pattern_of_a_line(text).search(text):
         return History.from_events(_lines_of_jepsen(text))
     first_line = text[begin:].partition("\n")[0].rstrip()
     if first_line.startswith("[") or (first_line.startswith("{") and not first_line.endswith("}")):
@@ -77,10 +75,20 @@ def _values(text: str, read: Callable[[str, int], tuple[Any, int]], notation: st
         raise BadHistory(f"line {text.count(chr(10), 0, at) + 1}: unexpected text after the closing {closing}")
 
 
+def _pattern_of_a_line(text: str) -> re.Pattern[str]:
+    """Return the pattern of the lines that tell of an event in this log."""
+    if ":invoke" not in text:
+        return re.compile(_LINE_OF_JEPSEN.format(type=_TYPE), re.IGNORECASE)
+    # This log has events in lower case. So `:INFO` is the level of an ordinary line, and `:OK` may begin one, too.
+    before_an_operation = rf"(?i:(?:ok|fail)(?=\s+:(?:{'|'.join(NAMES)})\s))"
+    return re.compile(_LINE_OF_JEPSEN.format(type=f"{_TYPE}|{before_an_operation}"))
+
+
 def _lines_of_jepsen(text: str) -> Iterator[tuple[int, Any]]:
     """Yield the events in the lines that tell of one. A log has others, too."""
+    pattern = _pattern_of_a_line(text)
     for number, line in enumerate(text.split("\n"), 1):
-        match = _LINE_OF_JEPSEN.search(line)
+        match = pattern.search(line)
         if match is None:
             continue
         process, type, f, value = match.groups()

@@ -94,11 +94,24 @@ def test_types_and_operations_are_read_in_any_letter_case(text, case) -> None:
         (LINES, '{"process": "nemesis", "type": "info", "f": "Delete"}'),
         (EDN, "{:process :nemesis, :type :info, :f :Delete}"),
         (LOG, "12:00 :INFO :db starts"),
+        (LOG, "12:00 :INFO :read config from disk"),
+        (LOG, ":nemesis :INFO :delete n1"),
     ],
-    ids=["lines", "EDN", "log"],
+    ids=["lines", "EDN", "log", "log level before an operation's name", "fault with an operation's name"],
 )
 def test_a_fault_or_a_log_level_with_capitals_is_no_operation(text, other) -> None:
     assert read_history(f"{text}\n{other}".encode()).operations() == read_history(text.encode()).operations()
+
+
+def test_a_log_may_have_capitals_only_in_its_answers() -> None:
+    printed = LOG.replace(":ok", ":OK").replace(":fail", ":Fail")
+    assert read_history(printed.encode()).operations() == read_history(LOG.encode()).operations()
+
+
+@pytest.mark.parametrize("case", [str.lower, str.upper])
+def test_an_unknown_operation_in_a_log_is_rejected_in_any_letter_case(case) -> None:
+    with pytest.raises(BadHistory, match='line 3: "f" must be one of'):
+        read_history(case("0 :invoke :write 1\n0 :ok :write 1\n0 :invoke :set 2\n0 :ok :set 2").encode())
 
 
 def test_keys_and_values_keep_their_case_in_a_history_that_go_has_printed(say, tmp_path) -> None:
