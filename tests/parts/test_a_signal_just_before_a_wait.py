@@ -8,7 +8,7 @@ import sys
 
 import pytest
 from processes import run_code
-from raw_sockets import free_addresses
+from raw_sockets import free_addresses, own_first_port
 from terminals import Terminal
 
 from raft_threads.server.system import signals
@@ -95,9 +95,10 @@ def test_it_ends_the_wait_of_a_command_in_the_shell(line):
 from raft_threads.cli.programs import main_of_demo
 from raft_threads.learn.demo import shell
 shell.COMMAND_TIMEOUT = 3600
-sys.exit(main_of_demo(["shell"]))
+sys.exit(main_of_demo())
 """
-    with Terminal([sys.executable, "-c", WITH_SUCH_A_SIGNAL + patient_shell, "_sleep_until_over"]) as shell:
+    program = [sys.executable, "-c", WITH_SUCH_A_SIGNAL + patient_shell, "_sleep_until_over"]
+    with Terminal([*program, "shell", own_first_port()]) as shell:
         shell.read_until("raft> ")
         shell.type("partition 1 | 2 | 3")
         shell.read_until("raft> ")

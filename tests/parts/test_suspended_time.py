@@ -14,6 +14,7 @@ from types import SimpleNamespace
 import pytest
 from doubles import NEVER
 from processes import ROOT, environment
+from raw_sockets import own_first_port
 from systems import needs_signals
 
 from raft_threads.cli import client_commands
@@ -136,7 +137,7 @@ def test_a_measurement_starts_again_after_a_suspension(capsys):
 @pytest.mark.soak
 @pytest.mark.timeout(180)
 def test_the_story_continues_after_a_real_suspension_that_is_longer_than_its_patience():
-    command = [sys.executable, "run_demo.py", "story"]
+    command = [sys.executable, "run_demo.py", "story", own_first_port()]
     with subprocess.Popen(command, cwd=ROOT, env=environment(), stdout=subprocess.PIPE, text=True) as process:
         next(line for line in process.stdout if "lost=1" in line or "has timed out" in line)
         process.send_signal(signal.SIGSTOP)

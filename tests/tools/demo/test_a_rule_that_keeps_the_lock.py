@@ -6,6 +6,7 @@ import sys
 import textwrap
 
 import pytest
+from raw_sockets import own_first_port
 from terminals import Terminal
 
 # Only the first call of the rule is edited, so that one server is stuck, and the others go on.
@@ -66,7 +67,7 @@ def demo(tmp_path, monkeypatch):
     def start(*arguments, code=""):
         program = f"{PROGRAM}{textwrap.dedent(code)}\nsys.exit(main_of_demo())"
         (tmp_path / "edited.py").write_text(program, encoding="utf-8")
-        return Terminal([sys.executable, str(tmp_path / "edited.py"), *arguments, "--pace", "fast"])
+        return Terminal([sys.executable, str(tmp_path / "edited.py"), *arguments, "--pace", "fast", own_first_port()])
 
     return start
 
@@ -254,7 +255,7 @@ def test_the_cluster_of_a_programs_own_show_does_not_wait_for_the_lock_before_a_
     def keep_the_lock(state):
         wait_until(lambda: not cluster.running, "n1 does not crash")
     with ExitStack() as cleanup:
-        cluster = Show(Stage("fast"), 1, 1, cleanup).prepare(["n1"])
+        cluster = Show(Stage("fast"), 1, 1, cleanup, first_port=0).prepare(["n1"])
         cluster.start()
         has_begun.wait()
         cluster.crash("n1")

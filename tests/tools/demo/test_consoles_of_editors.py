@@ -5,7 +5,7 @@ import sys
 
 import pytest
 from processes import environment
-from raw_sockets import PATIENCE
+from raw_sockets import PATIENCE, own_first_port
 
 IN_A_CONSOLE = """
 import builtins, io, os, sys, threading
@@ -69,7 +69,7 @@ def run_in_console(request):
 
 
 def test_the_shell_runs_every_command_and_its_pauses_need_no_descriptor(run_in_console):
-    printed = run_in_console("put x 17\nget x\nlog\nquit\n", "shell")
+    printed = run_in_console("put x 17\nget x\nlog\nquit\n", "shell", own_first_port())
     assert "   17\n" in printed and "x=17]" in printed
 
 

@@ -16,6 +16,7 @@ from xml.etree import ElementTree
 import pytest
 from pages import ROOT
 from processes import environment
+from raw_sockets import own_first_port
 from simulated import transfer_flags_in
 from svg_trees import groups
 from systems import needs_signals, windows_lacks
@@ -142,7 +143,10 @@ def test_signals_do_afterwards_what_they_did_before(capsys: pytest.CaptureFixtur
 
 
 def test_the_story_is_told_traced_and_drawn_as_it_happened(tmp_path: Path) -> None:
-    """README.md: the first command. §5.3: a leader backs up next_index only after a refusal."""
+    """README.md: the first command. §5.3: a leader backs up next_index only after a refusal.
+
+    This is the only test whose demo has the default ports. The others use `own_first_port`.
+    """
     trace, drawing, temporary = tmp_path / "run.trace", tmp_path / "run.svg", tmp_path / "temporary"
     temporary.mkdir()
     played = subprocess.run(
@@ -190,7 +194,7 @@ def test_a_server_that_fails_ends_the_scenario_with_its_reason(say, monkeypatch:
         raise StorageError("the disk is full")
 
     monkeypatch.setattr("raft_threads.server.storage.file_storage.FileStorage.save", fail)
-    code, out, _ = say("run_demo.py story --pace fast")
+    code, out, _ = say(f"run_demo.py story --pace fast {own_first_port()}")
     failed = r"FAILED the scenario was interrupted by an error: n\d has stopped: the disk is full"
     assert code == 1 and re.search(failed, " ".join(out.split())), out  # the other servers may print after it
 
@@ -207,7 +211,7 @@ raise SystemExit(main())
 def test_processes_fails_in_its_last_scene_if_the_servers_save_nothing(say, monkeypatch: pytest.MonkeyPatch) -> None:
     """§5.5. Until then, a server that was never killed has all writes in memory."""
     monkeypatch.setattr("raft_threads.learn.clusters.process_cluster.PROGRAM", ["-c", SERVE_WITHOUT_A_DISK])
-    code, out, _ = say("run_demo.py processes --pace fast")
+    code, out, _ = say(f"run_demo.py processes --pace fast {own_first_port()}")
     last_scene = " ".join(out.partition("== kill -9 all servers")[2].split())
     assert code == 1 and re.search(r"FAILED all (\d+) acknowledged writes .* \(\1 are missing\)", last_scene), out
 
@@ -215,8 +219,11 @@ def test_processes_fails_in_its_last_scene_if_the_servers_save_nothing(say, monk
 @pytest.mark.timeout(200)
 def test_processes_gets_every_write_back_from_the_files(say) -> None:
     """§5.5."""
-    code, out, _ = say("run_demo.py processes --pace fast")
+    option = own_first_port()
+    code, out, _ = say(f"run_demo.py processes --pace fast {option}")
     assert code == 0 and re.search(LINES["processes"], out), out
+    first = int(option.partition("=")[2])
+    assert set(map(int, re.findall(r"127\.0\.0\.1:(\d+)", out))) == {first, first + 1, first + 2}
 
 
 def test_in_the_snapshot_story_a_server_with_a_new_id_replaces_the_one_that_lost_its_disk() -> None:
@@ -512,7 +519,7 @@ def test_ctrl_c_leaves_nothing_behind(
     request: pytest.FixtureRequest, tmp_path: Path, scenario: str, moment: str, number: signal.Signals
 ) -> None:
     process = subprocess.Popen(
-        [sys.executable, "-u", str(ROOT / "run_demo.py"), scenario, "--pace", "fast"],
+        [sys.executable, "-u", str(ROOT / "run_demo.py"), scenario, "--pace", "fast", own_first_port()],
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
         text=True,

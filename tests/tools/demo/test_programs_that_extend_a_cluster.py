@@ -17,7 +17,14 @@ from raft_threads.learn.simulation.world import World
 from raft_threads.state_machine import KeyValueStore
 
 
-@pytest.mark.parametrize("kind", [SimulatedCluster, LocalCluster])
+class OnAnyPorts(LocalCluster):
+    """Leaves the default ports to others, since tests run at the same time."""
+
+    def __init__(self, **details):
+        super().__init__(first_port=0, **details)
+
+
+@pytest.mark.parametrize("kind", [SimulatedCluster, OnAnyPorts])
 def test_a_cluster_does_not_call_a_programs_own_methods_that_have_obvious_names(kind):
     class Mine(kind):
         find_leader = ask_leader = leadership = check_known = check_running = Mock(side_effect=AssertionError)
@@ -98,7 +105,7 @@ def test_by_default_one_time_out_still_wins_against_a_live_leader_and_without_pr
         assert cluster.state("n2").extensions.told_to_stand and cluster.status_of("n2").role == "leader"
 
 
-@pytest.mark.parametrize("kind", [SimulatedCluster, LocalCluster])
+@pytest.mark.parametrize("kind", [SimulatedCluster, OnAnyPorts])
 def test_a_subclass_may_elect_a_leader_when_it_is_asked_to_wait_for_one(kind):
     class OnDemand(kind):
         def wait_for_leader(self, among=None, timeout=None):
@@ -150,7 +157,7 @@ def test_a_wait_for_leader_that_expects_no_call_from_us_does_no_harm(method):
         assert cluster.read("x") == "1"
 
 
-@pytest.mark.parametrize("kind", [SimulatedCluster, LocalCluster])
+@pytest.mark.parametrize("kind", [SimulatedCluster, OnAnyPorts])
 @pytest.mark.parametrize("error", [RuntimeError, pytest.fail.Exception, SystemExit])
 def test_a_write_succeeds_however_a_programs_own_wait_for_leader_gives_up(kind, error):
     class Impatient(kind):

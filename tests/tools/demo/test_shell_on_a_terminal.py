@@ -11,14 +11,17 @@ import time
 
 import pytest
 from processes import ROOT, environment
-from raw_sockets import PATIENCE
+from raw_sockets import PATIENCE, own_first_port
 from terminals import Terminal
 
-SHELL = ["run_demo.py", "shell", "--pace", "fast"]
 SHELL_THAT_HIDES_NO_ELECTION = (
     "from raft_threads.learn.demo import minorities; minorities.ELECTIONS_SHOWN = 10**9; "
-    f"from raft_threads.cli.programs import main_of_demo; main_of_demo({SHELL[1:]})"
+    "from raft_threads.cli.programs import main_of_demo; main_of_demo()"
 )
+
+
+def arguments():
+    return ["shell", "--pace", "fast", own_first_port()]
 
 
 class Screen:
@@ -43,7 +46,8 @@ def shell_in_80_by_24():
         pytest.skip("there is no tmux")
     with tempfile.TemporaryDirectory() as folder:  # tmp_path may be too long for a socket
         screen = Screen(f"{folder}/tmux")
-        screen.tmux("new-session", "-d", "-x", "80", "-y", "24", sys.executable, "-c", SHELL_THAT_HIDES_NO_ELECTION)
+        command = [sys.executable, "-c", SHELL_THAT_HIDES_NO_ELECTION, *arguments()]
+        screen.tmux("new-session", "-d", "-x", "80", "-y", "24", *command)
         yield screen
         screen.tmux("kill-server")
 
@@ -66,7 +70,8 @@ def test_elections_appear_above_the_prompt_and_leave_text_and_cursor_alone(scree
 
 def test_without_readline_the_shell_prints_plain_lines():
     code = "import os, runpy, sys; sys.modules['readline'] = None; os.environ['TERM'] = 'xterm'; del sys.argv[0]"
-    with Terminal([sys.executable, "-c", f"{code}; runpy.run_path(sys.argv[0], run_name='__main__')", *SHELL]) as shell:
+    code += "; runpy.run_path(sys.argv[0], run_name='__main__')"
+    with Terminal([sys.executable, "-c", code, "run_demo.py", *arguments()]) as shell:
         shell.read_until("raft> ")
         shell.type("status")
         shell.type("q")
@@ -75,7 +80,7 @@ def test_without_readline_the_shell_prints_plain_lines():
 
 def test_ctrl_c_drops_a_half_typed_line_and_on_an_empty_one_it_ends_the_shell():
     pytest.importorskip("readline")
-    with Terminal([sys.executable, *SHELL]) as shell:
+    with Terminal([sys.executable, "run_demo.py", *arguments()]) as shell:
         shell.read_until("raft> ")
         os.write(shell.fileno(), b"put x")
         shell.read_until("put x")
@@ -96,9 +101,9 @@ def test_ctrl_c_drops_a_half_typed_line_and_on_an_empty_one_it_ends_the_shell():
 def test_ctrl_c_ends_the_wait_of_a_command_and_keeps_the_cluster_but_sigterm_ends_both(number):
     code = (
         "from raft_threads.learn.demo import shell; shell.COMMAND_TIMEOUT = 3600; "
-        "from raft_threads.cli.programs import main_of_demo; raise SystemExit(main_of_demo(['shell']))"
+        "from raft_threads.cli.programs import main_of_demo; raise SystemExit(main_of_demo())"
     )
-    with Terminal([sys.executable, "-c", code]) as shell:
+    with Terminal([sys.executable, "-c", code, "shell", own_first_port()]) as shell:
         shell.read_until("raft> ")
         shell.type("partition 1 | 2 | 3")
         shell.read_until("raft> ")
@@ -114,7 +119,7 @@ def test_ctrl_c_ends_the_wait_of_a_command_and_keeps_the_cluster_but_sigterm_end
 
 def test_the_shell_ends_when_its_terminal_is_closed_and_does_not_run_the_half_typed_line(tmp_path):
     """With libedit, as on macOS, it used to spin forever."""
-    with Terminal([sys.executable, *SHELL, "--trace", str(tmp_path / "trace")]) as shell:
+    with Terminal([sys.executable, "run_demo.py", *arguments(), "--trace", str(tmp_path / "trace")]) as shell:
         shell.read_until("raft> ")
         os.write(shell.fileno(), b"crash 1")
         shell.read_until("crash 1")

@@ -15,8 +15,10 @@ from typing import Any
 import pytest
 from commands_in_process import Say
 from pages import PAGES, ROOT, Page, chosen_tests
+from raw_sockets import own_first_port
 
 from raft_threads import __main__ as raft_threads
+from raft_threads.learn.demo.scenarios import SCENARIOS
 from raft_threads.learn.rules import RULES
 from raft_threads.learn.rules.book.threads import THREAD_RULES
 
@@ -42,7 +44,8 @@ def test_every_command_is_understood(page: Page) -> None:
 )
 def test_a_box_that_writes_a_trace_and_reads_it_runs_to_its_end(box: str, say: Say) -> None:
     for command in programs(box.splitlines()):
-        code, _, complaint = say(*command)
+        ports = [own_first_port()] if command[1] in SCENARIOS else []
+        code, _, complaint = say(*command, *ports)
         assert code == 0, f"{' '.join(command)}: {complaint}"
 
 

@@ -13,6 +13,7 @@ from typing import Optional
 
 import pytest
 from raft_mistakes import MISTAKES, RIGHT, file_with
+from raw_sockets import own_first_port
 
 from raft_threads.learn.checks.properties import LEADER_COMPLETENESS
 from raft_threads.learn.clusters.local_cluster import LocalCluster
@@ -423,7 +424,7 @@ def test_the_lab_shows_the_learners_code_beside_a_rule(tmp_path: Path) -> None:
 @pytest.mark.parametrize("scenario", ["story", "processes"])
 def test_the_demo_plays_on_real_sockets_with_the_learners_functions(tmp_path: Path, scenario: str) -> None:
     (tmp_path / "raft.py").write_text(SOLVED, encoding="utf-8")
-    assert command.main(["run", str(tmp_path), scenario, "--pace", "fast"]) == 0
+    assert command.main(["run", str(tmp_path), scenario, "--pace", "fast", own_first_port()]) == 0
 
 
 def test_a_function_that_fails_in_the_threads_of_real_servers_gets_one_line(
@@ -432,7 +433,7 @@ def test_a_function_that_fails_in_the_threads_of_real_servers_gets_one_line(
     (tmp_path / "raft.py").write_text(SOLVED.replace("current_term += 1\n", "current_term += one\n"), encoding="utf-8")
     functions = Functions(RaftFile(tmp_path))
     functions.use(NAMES)
-    with Bridge(functions).in_place(), LocalCluster(["n1"]) as cluster:
+    with Bridge(functions).in_place(), LocalCluster(["n1"], first_port=0) as cluster:
         cluster.run_until(lambda: cluster.node("n1").failure, "n1 has stopped")
     assert re.fullmatch(r".*raft\.py:\d+: in `.*`, NameError: name 'one' is not defined\n", capsys.readouterr().err)
 

@@ -18,6 +18,7 @@ from urllib.parse import quote
 import pytest
 from pages import ROOT
 from raft_mistakes import file_with
+from raw_sockets import own_first_port
 from systems import IS_WINDOWS
 
 from raft_threads.learn.demo.scenarios import SCENARIOS
@@ -53,7 +54,7 @@ def run(say, directory, command):
     if words[0] == "lab":
         words += ["--save", "lab.html"]
     elif words[0] in SCENARIOS:
-        words += ["--pace", "fast", *([] if SCENARIOS[words[0]].is_real else ["--clock", "virtual"])]
+        words += ["--pace", "fast", *([own_first_port()] if SCENARIOS[words[0]].is_real else ["--clock", "virtual"])]
     return say("run_demo.py", "exercise", "run", directory, *words)
 
 
@@ -219,6 +220,8 @@ IN_A_THREAD = FIRST_SERVER.read_text(encoding="utf-8").replace(
 def test_one_q_ends_it_without_a_verdict(tmp_path, file, text, command, steps):
     (tmp_path / file).write_text(text, encoding="utf-8")
     command = [sys.executable, ROOT / "run_demo.py", "exercise", *command.split()]
+    if "real" in command:
+        command.append(own_first_port())
     typed = "n\n" * steps + "q\ny\n" * 20  # since Python 3.14, pdb asks whether we mean it
     ended = subprocess.run(command, input=typed, cwd=tmp_path, capture_output=True, text=True, errors="replace")
     assert ended.stdout.count("(Pdb)") == steps + 1 and not re.search("RED|FAILED|failed", ended.stdout), ended.stdout
