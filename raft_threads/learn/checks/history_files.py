@@ -75,9 +75,13 @@ def _values(text: str, read: Callable[[str, int], tuple[Any, int]], notation: st
         raise BadHistory(f"line {text.count(chr(10), 0, at) + 1}: unexpected text after the closing {closing}")
 
 
+def _is_in_lower_case(log: str) -> bool:
+    return ":invoke" in log
+
+
 def _pattern_of_a_line(text: str) -> re.Pattern[str]:
     """Return the pattern of the lines that tell of an event in this log."""
-    if ":invoke" not in text:
+    if not _is_in_lower_case(text):
         return re.compile(_LINE_OF_JEPSEN.format(type=_TYPE), re.IGNORECASE)
     # This log has events in lower case. So `:INFO` is the level of an ordinary line, and `:OK` may begin one, too.
     before_an_operation = rf"(?i:(?:ok|fail)(?=\s+:(?:{'|'.join(NAMES)})\s))"
@@ -87,6 +91,8 @@ def _pattern_of_a_line(text: str) -> re.Pattern[str]:
 def _lines_of_jepsen(text: str) -> Iterator[tuple[int, Any]]:
     """Yield the events in the lines that tell of one. A log has others, too."""
     pattern = _pattern_of_a_line(text)
+    is_in_lower_case = _is_in_lower_case(text)
+    have_invoked = set()
     for number, line in enumerate(text.split("\n"), 1):
         match = pattern.search(line)
         if match is None:
@@ -94,6 +100,10 @@ def _lines_of_jepsen(text: str) -> Iterator[tuple[int, Any]]:
         process, type, f, value = match.groups()
         if process == ":nemesis" and f not in NAMES:
             continue  # its value can be any object of Clojure or Java
+        if type == "invoke":
+            have_invoked.add(process)
+        if is_in_lower_case and not type.islower() and process not in have_invoked:
+            continue  # an ordinary line, such as `summary :OK :write 1`
         try:
             process, value = edn.read_value(process, 0)[0], edn.read_value(value, 0)[0]
         except (ValueError, RecursionError) as error:

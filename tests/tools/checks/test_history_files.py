@@ -103,6 +103,18 @@ def test_a_fault_or_a_log_level_with_capitals_is_no_operation(text, other) -> No
     assert read_history(f"{text}\n{other}".encode()).operations() == read_history(text.encode()).operations()
 
 
+@pytest.mark.parametrize("other", ["summary :OK :write 1", "7 :Fail :cas [1 2]", "db :OK :read #object[x"])
+def test_an_answer_with_capitals_is_an_ordinary_line_unless_its_process_has_invoked_something(other) -> None:
+    history = read_history(f"{other}\n{LOG}\n{other}".encode())
+    assert history.operations() == read_history(f"\n{LOG}".encode()).operations()
+
+
+@pytest.mark.parametrize("case", [str.lower, str.upper])
+def test_an_answer_without_an_invocation_is_rejected_if_it_is_written_like_the_logs_events(case) -> None:
+    with pytest.raises(BadHistory, match="line 2: ok for process 1, which has nothing pending"):
+        read_history(case("0 :invoke :write 1\n1 :ok :read 2").encode())
+
+
 def test_a_log_may_have_capitals_only_in_its_answers() -> None:
     printed = LOG.replace(":ok", ":OK").replace(":fail", ":Fail")
     assert read_history(printed.encode()).operations() == read_history(LOG.encode()).operations()
