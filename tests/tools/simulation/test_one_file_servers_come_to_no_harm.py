@@ -103,6 +103,29 @@ def test_a_traceback_that_a_server_prints_is_shown_only_for_a_single_seed(simula
     assert code == 0 and "Traceback" not in errors and "KeyError" not in errors
 
 
+@pytest.mark.parametrize("before", ["pass", "sys.stderr = io.StringIO()"], ids=["the terminal", "a stream of its own"])
+def test_a_server_can_catch_its_traceback_whether_or_not_its_output_is_shown(before, simulate, say):
+    catches = f"""import contextlib, io, traceback; {before}
+        with contextlib.redirect_stderr(io.StringIO()) as caught:
+            try: {{}}[name]
+            except KeyError: traceback.print_exc()
+        assert "KeyError" in caught.getvalue()
+        sys.stderr.write("afterwards")
+        """
+    assert simulate(STARTS, catches + STARTS).code == 0
+    code, out, errors = say("run_demo.py simulate --server my_server.py --seeds 0:2 --jobs 1")
+    assert code == 0 and "afterwards" not in errors, out
+
+
+@pytest.mark.parametrize("prints", ["print(name)", "pprint.pprint(name)"])
+def test_a_server_can_catch_what_it_prints_even_through_a_real_module(prints, simulate):
+    catches = f"""import contextlib, io, pprint
+        with contextlib.redirect_stdout(io.StringIO()) as caught: {prints}
+        assert name in caught.getvalue()
+        """
+    assert simulate(STARTS, catches + STARTS).code == 0
+
+
 def test_a_server_that_redirects_its_errors_to_a_file_redirects_no_other_servers(simulate):
     redirects = "if name == 'n1': sys.stderr = open('errors', 'w', encoding='utf-8')\n        time.sleep(0.01)"
     prints = "import traceback; traceback.print_exception(KeyError, KeyError(name), None)"

@@ -76,9 +76,12 @@ def test_a_connect_that_does_not_block_fails_at_once_if_no_server_listens():
     assert simulated(*lines, "except OSError as error: return type(error)") is ConnectionRefusedError
 
 
-@pytest.mark.skipif(
+lists_what_is_beside = pytest.mark.skipif(
     sys.version_info < (3, 13), reason="before that, a listing has always shown only the simulated disk"
 )
+
+
+@lists_what_is_beside
 def test_a_listing_shows_the_files_beside_the_server_that_it_can_read(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "data").mkdir()
@@ -90,6 +93,37 @@ def test_a_listing_shows_the_files_beside_the_server_that_it_can_read(tmp_path, 
     assert (first, then) == (["deleted.json", "read.json", "unread.json"], ["new.json", "read.json", "unread.json"])
     (tmp_path / "empty").mkdir()
     assert simulated("import pathlib", "return list(pathlib.Path('empty').iterdir())") == []
+
+
+@lists_what_is_beside
+@pytest.mark.parametrize(
+    "folders", ["cluster.iterdir()", "cluster.glob('n*')", "filter(Path.is_dir, cluster.iterdir())"]
+)
+def test_a_server_may_make_its_ports_from_the_folders_beside_it(folders, tmp_path):
+    for name in ("n1", "n2", "n3"):
+        (tmp_path / "cluster" / name).mkdir(parents=True)
+    ports = f"""from pathlib import Path
+cluster = Path(__file__).with_name("cluster")
+PORTS = {{folder.name: 3500 + int(folder.name[1]) for folder in sorted({folders})}}"""
+    text = re.sub(r"(?m)^PORTS = .*", ports, Path(imports.FIRST_SERVER).read_text(encoding="utf-8"))
+    run = Run(Program(str(tmp_path / "server.py"), text), 0)
+    assert run.play() is None and list(run.servers) == ["n1", "n2", "n3"]
+
+
+@lists_what_is_beside
+def test_a_listing_shows_real_folders_but_not_what_a_real_run_may_have_left(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    for name in ("n1/snapshot-5/parts", "settings", "deleted"):
+        (tmp_path / "data" / name).mkdir(parents=True)
+    (tmp_path / "data" / "n1" / "state.json").touch()
+    lines = "import pathlib", "data = pathlib.Path('data')", "next(data.glob('deleted')).rmdir()"
+    assert simulated(*lines, "return sorted(each.name for each in data.rglob('*'))") == ["n1", "settings"]
+
+
+def test_errors_stay_hidden_if_they_are_still_redirected_to_a_file_that_is_closed():
+    """That is what a server sees if another one crashes while both redirect their errors."""
+    lines = "import contextlib, io, sys", "file = io.StringIO()", "file.close()"
+    assert simulated(*lines, "with contextlib.redirect_stderr(file): return sys.stderr.write('lost')") == 4
 
 
 def names_in_the_rows_of_refusals():

@@ -63,7 +63,15 @@ class Disk:
 
     def would_copy(self, path: str) -> bool:
         """Return whether `path` is a file beside the server that it may read, and has not asked for yet."""
-        return self._place_of(os.path.abspath(path)) not in self._paths.values() and self._real_file(path) is not None
+        return self._is_new(path) and self._real_file(path) is not None
+
+    def add_real_folder(self, path: str) -> None:
+        """Make an empty folder in place of a real one, but only once, since the server may delete it."""
+        if self._is_new(path):
+            os.makedirs(self.inside(path), exist_ok=True)
+
+    def _is_new(self, path: str) -> bool:
+        return self._place_of(os.path.abspath(path)) not in self._paths.values()
 
     def _copy(self, original: str, inside: str) -> None:
         content = pathlib.Path(original).read_bytes()
@@ -151,18 +159,23 @@ class Disk:
 
 
 def real_file_in(folder: str, path: str) -> Optional[str]:
-    """Return the real file in the server's `folder` that `path` means, such as its settings; None if there is none.
+    """Return the real file in the server's `folder` that `path` means, such as its settings; None if there is none."""
+    for real in (os.path.abspath(path), os.path.join(folder, path)):
+        name = real.removeprefix(folder + os.sep)
+        if name != real and os.path.isfile(real) and not _is_hidden(name):
+            return real
+    return None
 
-    A file with a server's name or a number in its path may be the state of a real run, and stays hidden, unless the
+
+def _is_hidden(name: str) -> bool:
+    """Return whether to hide a real file or folder.
+
+    One with a server's name or a number in its path may be the state of a real run. So it stays hidden, unless the
     module reads it before it knows which server it is.
     """
     world = World.current
-    for real in (os.path.abspath(path), os.path.join(folder, path)):
-        name = real.removeprefix(folder + os.sep)
-        is_of_one_server = any(map(str.isdigit, name)) or any(server in name for server in world.servers)
-        if name != real and os.path.isfile(real) and (world.me.process.is_loading or not is_of_one_server):
-            return real
-    return None
+    is_of_one_server = any(map(str.isdigit, name)) or any(server in name for server in world.servers)
+    return is_of_one_server and not world.me.process.is_loading
 
 
 def _step(words: str) -> Step:
@@ -222,6 +235,11 @@ class Path(type(pathlib.Path())):  # type: ignore[misc]
         def glob(self, pattern: Any, **how: Any) -> Iterator[Any]:
             """Return the paths that match `pattern`, on the disk and beside the server. `rglob` calls this, too."""
             inside, real = pathlib.Path(os.fspath(self)), pathlib.Path(str(self))
+            for folder in filter(os.path.isdir, real.glob(pattern, **how)):
+                # A folder that is just named for a server may tell the others that this server exists.
+                names = set(folder.relative_to(real).parts) - set(World.current.servers)
+                if not any(map(_is_hidden, names)):
+                    disk().add_real_folder(str(folder))
             on_disk = [self / found.relative_to(inside) for found in inside.glob(pattern, **how)]
             beside = [Path(found) for found in real.glob(pattern, **how) if disk().would_copy(str(found))]
             return iter(dict.fromkeys([*on_disk, *beside]))

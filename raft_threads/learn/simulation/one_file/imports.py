@@ -198,14 +198,21 @@ class _OfTheRunningServer(ModuleType):
 
 
 class _Sys(ModuleType):
-    """Stands in for `sys`. A server that redirects its output redirects only its own, since a crash closes the file."""
+    """Stands in for `sys`. A server that assigns to `sys.stderr` changes only its own, since a crash closes the file.
+
+    `contextlib` redirects the real streams instead. It is not in REUSED, because `print` and real modules write there.
+    """
 
     def __getattr__(self, name: str) -> Any:
         world = World.current
+        real = getattr(sys, name)
+        is_redirected = real is not world.first_streams.get(name, real)
+        if is_redirected and not getattr(real, "closed", False):
+            return real
         thread = world.threads.get(world.scheduler.current)
         if thread is not None and name in thread.process.streams:
             return thread.process.streams[name]
-        return world.hidden_streams.get(name) or getattr(sys, name)
+        return world.hidden_streams.get(name) or real
 
     def __setattr__(self, name: str, value: Any) -> None:
         names = World.current.me.process.streams if name in ("stdout", "stderr") else vars(self)
