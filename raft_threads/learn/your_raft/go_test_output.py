@@ -76,6 +76,8 @@ class Runs:
         self._latest_term: Any = 0
         self._has_lab_title = False
         self._has_ended = False
+        # Whether this `go test` prints titles, as it does with -v.
+        self._is_verbose = False
 
     def begin(self, name: str) -> None:
         """Begin the next run."""
@@ -99,7 +101,12 @@ class Runs:
     def see_text(self, line: str) -> None:
         """Note whether a line ends a test."""
         self._lines += 1
-        has_passed = self._has_lab_title and line.lstrip().startswith("... Passed")
+        if "=== RUN" in line:
+            self._is_verbose = True
+        if LAST_LINE.match(line):
+            self._is_verbose = False
+        # A test of the later labs may pass several parts, and restart a server in between. Only -v shows where it ends.
+        has_passed = line.lstrip().startswith("... Passed") and (self._has_lab_title or not self._is_verbose)
         if has_passed or "--- FAIL: " in line or LAST_LINE.match(line):
             self._has_ended = True
 

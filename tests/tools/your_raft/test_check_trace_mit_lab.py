@@ -218,6 +218,28 @@ def test_the_servers_of_the_next_test_do_not_count_for_one_that_has_ended(check,
     assert check(*test, *test, *test).out.startswith("Nothing is wrong in these 3 runs: 18 states")
 
 
+PASSED = "  ... Passed --  15.1  5  9198 2556"
+
+
+@pytest.mark.parametrize("gos_title", ["=== RUN   TestBasic4A", ""], ids=["go test -v", "go test"])
+@pytest.mark.parametrize("before", [[], ["=== RUN   TestBefore", *ENDINGS["no failure"]]], ids=["alone", "appended"])
+def test_each_test_of_the_key_value_lab_is_a_run(check, gos_title, before):
+    test = [gos_title, *STARTS, "Test: one client (4A) ...", *elects(1, 2, 1), PASSED]
+    assert check(*before, *test, *test, *test).out.startswith("Nothing is wrong in these 3 runs: 18 states")
+
+
+@pytest.mark.parametrize("gos_title", ["=== RUN   TestOnePartition4A", ""], ids=["go test -v", "go test"])
+def test_a_test_that_passes_several_parts_on_one_cluster_is_one_run(check, gos_title):
+    first = [gos_title, *STARTS, "Test: progress in majority (4A) ...", *elects(1, 2, 1), PASSED]
+    assert "Election Safety is violated" in check(*first, "Test: no progress (4A) ...", line(0, 1, "leader", 0)).out
+
+
+def test_with_v_a_term_that_is_lost_between_two_parts_of_a_test_is_wrong(check):
+    first = ["=== RUN   TestBasic", *STARTS, "Test: Basic leave/join ...", *elects(1, 2, 1), *elects(1, 2, 2), PASSED]
+    said = check(*first, "Test: Historical queries ...", STARTS[1], *elects(2, 0, 3), PASSED)
+    assert said.code == 1 and "S1 was in term 2, but is now in term 0" in said.out
+
+
 def test_the_servers_that_start_just_before_a_title_belong_to_it_even_if_no_test_has_ended(check):
     """Without -v, Go reports a failed subtest only after the last one, and a skipped test not at all."""
     test = [*STARTS, "Test (3B): agreement ...", *elects(1, 2, 1)]
