@@ -12,7 +12,7 @@ import re
 import subprocess
 import time
 import urllib.request
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -67,17 +67,22 @@ def etcd_cluster(servers: int, parent: Path) -> Iterator[tuple[Address, dict[str
             for name in names
         }
         with running(commands, stdin=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as processes:
-            leader = wait_for_leader(clients)
+            leader = wait_for_leader(clients, processes.values())
             yield clients[leader], {"leader" if each == leader else each: processes[each].pid for each in names}
 
 
-def wait_for_leader(clients: dict[str, Address]) -> str:
-    """Wait until a server leads; return it. Raises BenchFailed."""
+def wait_for_leader(clients: dict[str, Address], processes: Collection[subprocess.Popen[str]] = ()) -> str:
+    """Wait until a server leads; return it. Raises BenchFailed, at once if one of the `processes` exits."""
+    direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))  # `urlopen` would ask the user's http_proxy
     end = time.monotonic() + PATIENCE
     while time.monotonic() < end:
+        for process in processes:
+            if process.poll() is not None:  # etcd 3.3 lacks --log-level
+                advice = "we need etcd 3.4 or newer, so check `etcd --version`"
+                raise BenchFailed(f"etcd has exited with code {process.returncode}; {advice}")
         for name, address in clients.items():
             try:
-                with urllib.request.urlopen(f"http://{address}/v3/maintenance/status", b"{}", timeout=1.0) as answer:
+                with direct.open(f"http://{address}/v3/maintenance/status", b"{}", timeout=1.0) as answer:
                     status = json.load(answer)
             except (OSError, ValueError):
                 continue

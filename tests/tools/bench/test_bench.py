@@ -20,7 +20,7 @@ from processes import environment, run, run_code
 from systems import CONNECTION_REFUSED, IS_WINDOWS, needs_fork, windows_lacks
 
 from raft_threads.__main__ import main
-from raft_threads.learn.bench import command, pysyncobj_peer, rounds
+from raft_threads.learn.bench import command, etcd_peer, pysyncobj_peer, rounds
 from raft_threads.learn.bench.calls import calls_per_put
 from raft_threads.learn.bench.etcd_peer import EtcdClient
 from raft_threads.learn.bench.in_process import our_members
@@ -124,6 +124,40 @@ def test_an_answer_of_etcd_is_whole_when_its_body_is_as_long_as_its_header_says(
     assert [client.is_whole(whole[:length]) for length in (5, len(whole) - 1, len(whole))] == [False, False, True]
     with pytest.raises(BenchFailed, match="503 Service Unavailable"):
         client.is_whole(b"HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\n\r\n")
+
+
+def test_an_etcd_that_exits_at_once_is_not_blamed_for_its_election(monkeypatch, tmp_path) -> None:
+    def old_etcd(commands, **popen):
+        return running(dict.fromkeys(commands, [sys.executable, "-c", "raise SystemExit(2)"]), **popen)
+
+    monkeypatch.setattr(etcd_peer, "running", old_etcd)
+    with pytest.raises(BenchFailed, match="etcd has exited with code 2; we need etcd 3.4 or newer"):
+        with etcd_peer.etcd_cluster(3, tmp_path):
+            pass
+
+
+ASKS_WITH_A_PROXY_SET = """
+import http.server, os, socket, threading
+
+class Leader(http.server.BaseHTTPRequestHandler):
+    def do_POST(self):
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self.wfile.write(b'HTTP/1.0 200 OK\\r\\n\\r\\n{"leader": "7", "header": {"member_id": "7"}}')
+
+etcd = http.server.HTTPServer(("127.0.0.1", 0), Leader)
+threading.Thread(target=etcd.serve_forever, daemon=True).start()
+with socket.socket() as deaf_proxy:
+    deaf_proxy.bind(("127.0.0.1", 0))
+    os.environ.update(http_proxy=f"http://127.0.0.1:{deaf_proxy.getsockname()[1]}", no_proxy="")
+    from raft_threads.learn.bench.etcd_peer import Address, wait_for_leader
+    print(wait_for_leader({"etcd1": Address(*etcd.server_address)}))
+"""
+
+
+def test_etcd_is_asked_directly_even_if_a_proxy_is_set() -> None:
+    """This needs a new process, because `urlopen` reads the environment only once."""
+    done = run_code(ASKS_WITH_A_PROXY_SET)
+    assert done.stdout == "etcd1\n", done.stderr
 
 
 @needs_fork
