@@ -11,7 +11,7 @@ from raft_threads.server.events.events import Stopped
 from raft_threads.server.network.client_messages import MACHINE_FAILED, OutcomeUnknown
 from raft_threads.server.safeguards.checked_machine import StateMachineError
 from raft_threads.server.storage.interface import StorageError
-from raft_threads.server.system.runtime import has_left_the_debugger, python_is_ending
+from raft_threads.server.system.runtime import NO_THREAD_ADVICE, has_left_the_debugger, python_is_ending
 
 # Programs configure their logging by this name.
 logger = logging.getLogger("raft_threads.server.monitor")
@@ -21,7 +21,7 @@ def no_thread_left(error: RuntimeError) -> Exception:
     """Return the failure of a server that could not start a thread."""
     if python_is_ending(error):
         return StorageError(f"{error}: keep the main thread running, for example with `node.wait_until_stopping()`")
-    return StorageError(f"{error}: raise the limit on this user's processes and threads, see `ulimit -u`")
+    return StorageError(f"{error}: {NO_THREAD_ADVICE}")
 
 
 def of_thread(server: str, error: BaseException) -> Exception:

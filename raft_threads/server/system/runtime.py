@@ -22,6 +22,9 @@ from raft_threads.server.system.platforms import in_each_child
 _OUR_GENERATOR = random.Random()
 in_each_child(_OUR_GENERATOR.seed)
 
+# A thread counts as a process, and its stack needs memory. Python's error doesn't say which limit was reached.
+NO_THREAD_ADVICE = "raise the limits on memory and processes (ulimit -v, ulimit -u)"
+
 
 @dataclass(frozen=True)
 class Runtime:
@@ -59,4 +62,4 @@ class NoThreadLeft(BaseException):
     """A simulation could not start a thread. It is no Exception, so that no run takes it for a fault of a server."""
 
     def __str__(self) -> str:
-        return "the system can't start another thread; raise the limits on memory and processes (ulimit -v, ulimit -u)"
+        return f"the system can't start another thread; {NO_THREAD_ADVICE}"
