@@ -8,6 +8,7 @@ import pytest
 from processes import ROOT, environment
 from shells import shell_on
 
+from raft_threads import state_machine
 from raft_threads.learn.demo.shell import ClusterShell
 
 
@@ -54,6 +55,19 @@ def test_a_slip_changes_nothing_and_says_what_to_type(line, said):
     with shell_on() as (cluster, type_in):
         assert said in type_in(line)
         assert not cluster.network.cut_links()
+
+
+def test_an_operation_that_is_added_to_the_store_works_after_via(monkeypatch):
+    def do_clear(self, key):
+        """clear KEY: remove a key."""
+        self._execute(state_machine.format_command({"op": "clear", "key": key}))
+
+    monkeypatch.setitem(state_machine.OPERATIONS, "clear", state_machine.OPERATIONS["delete"])
+    monkeypatch.setattr(ClusterShell, "do_clear", do_clear, raising=False)
+    with shell_on() as (cluster, type_in):
+        type_in("put x 1")
+        type_in("via leader clear x")
+        assert cluster.read("x") is None
 
 
 def test_the_word_leader_waits_for_the_next_election():
