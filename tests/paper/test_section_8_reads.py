@@ -61,6 +61,8 @@ def test_before_its_no_op_is_committed_a_leader_cannot_know_what_is_committed_an
     read_index = reads.read_index(n1)
 
     why = f"this read must wait for entry {index}, not {read_index}, to see all that may be committed"
+    if isinstance(read_index, int) and read_index > index:
+        why = f"waiting for entry {read_index} is safe, but slower than the docstring asks: entry {index} is enough"
     assert read_index == index, why
 
 

@@ -93,6 +93,12 @@ MISTAKES = {
         "True",
         "to see all that may be committed",
     ),
+    "a read waits for the whole log": (
+        "S8.6",
+        "return state.commit_index",
+        "return state.log.last_index",
+        "is safe, but slower",
+    ),
     "read without heartbeats": (
         "S8.8",
         " and state.configuration.is_majority(answered | {state.id})",
