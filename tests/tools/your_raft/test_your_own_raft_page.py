@@ -77,7 +77,7 @@ raft.show();
     ),
     "java": (
         "All.java",
-        ["java All.java"],
+        ["java -Duser.language=ar -Duser.country=EG All.java"],  # a locale with digits of its own
         """import java.util.*;
 public class All {
     enum Role { FOLLOWER, LEADER }
