@@ -126,6 +126,17 @@ def test_a_server_can_catch_what_it_prints_even_through_a_real_module(prints, si
     assert simulate(STARTS, catches + STARTS).code == 0
 
 
+def test_a_server_keeps_its_own_stream_while_another_one_redirects_its_errors(simulate):
+    overlap = """import contextlib, io
+        sys.stderr = own = io.StringIO()
+        if name == "n1":
+            with contextlib.redirect_stderr(io.StringIO()): time.sleep(0.1)
+        time.sleep(0.05)
+        assert sys.stderr is own
+        """
+    assert simulate(STARTS, overlap + STARTS).code == 0
+
+
 def test_a_server_that_redirects_its_errors_to_a_file_redirects_no_other_servers(simulate):
     redirects = "if name == 'n1': sys.stderr = open('errors', 'w', encoding='utf-8')\n        time.sleep(0.01)"
     prints = "import traceback; traceback.print_exception(KeyError, KeyError(name), None)"

@@ -102,6 +102,7 @@ def test_a_listing_shows_the_files_beside_the_server_that_it_can_read(tmp_path, 
 def test_a_server_may_make_its_ports_from_the_folders_beside_it(folders, tmp_path):
     for name in ("n1", "n2", "n3"):
         (tmp_path / "cluster" / name).mkdir(parents=True)
+        (tmp_path / "cluster" / name / "state.json").touch()
     ports = f"""from pathlib import Path
 cluster = Path(__file__).with_name("cluster")
 PORTS = {{folder.name: 3500 + int(folder.name[1]) for folder in sorted({folders})}}"""
@@ -113,17 +114,23 @@ PORTS = {{folder.name: 3500 + int(folder.name[1]) for folder in sorted({folders}
 @lists_what_is_beside
 def test_a_listing_shows_real_folders_but_not_what_a_real_run_may_have_left(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    for name in ("n1/snapshot-5/parts", "settings", "deleted"):
+    for name in ("n1/snapshots", "n2", "settings", "deleted"):
         (tmp_path / "data" / name).mkdir(parents=True)
     (tmp_path / "data" / "n1" / "state.json").touch()
+    (tmp_path / "data" / "settings" / "all.json").touch()
     lines = "import pathlib", "data = pathlib.Path('data')", "next(data.glob('deleted')).rmdir()"
-    assert simulated(*lines, "return sorted(each.name for each in data.rglob('*'))") == ["n1", "settings"]
+    assert simulated(*lines, "return sorted(each.name for each in data.rglob('*'))") == ["all.json", "n2", "settings"]
 
 
-def test_errors_stay_hidden_if_they_are_still_redirected_to_a_file_that_is_closed():
-    """That is what a server sees if another one crashes while both redirect their errors."""
-    lines = "import contextlib, io, sys", "file = io.StringIO()", "file.close()"
-    assert simulated(*lines, "with contextlib.redirect_stderr(file): return sys.stderr.write('lost')") == 4
+def test_the_latest_redirection_or_assignment_decides_where_errors_go():
+    lines = (
+        "import contextlib, io, sys",
+        "sys.stderr = own = io.StringIO()",
+        "outer, inner = io.StringIO(), io.StringIO()",
+    )
+    nested = "with contextlib.redirect_stderr(outer): sys.stderr.write('a'); sys.stderr = inner; sys.stderr.write('b')"
+    result = "return [each.getvalue() for each in (outer, inner, own)]"
+    assert simulated(*lines, nested, "sys.stderr.write('c')", result) == ["a", "b", "c"]
 
 
 def names_in_the_rows_of_refusals():

@@ -65,10 +65,13 @@ class Disk:
         """Return whether `path` is a file beside the server that it may read, and has not asked for yet."""
         return self._is_new(path) and self._real_file(path) is not None
 
-    def add_real_folder(self, path: str) -> None:
-        """Make an empty folder in place of a real one, but only once, since the server may delete it."""
-        if self._is_new(path):
-            os.makedirs(self.inside(path), exist_ok=True)
+    def add_real_folder(self, folder: pathlib.Path) -> None:
+        """Make a real folder on this disk, unless it may hold a real run's state, which the server can't read."""
+        if not self._is_new(str(folder)) or _is_hidden(folder.parent.name):
+            return
+        files = filter(os.path.isfile, map(str, folder.rglob("*")))
+        if World.current.me.process.is_loading or all(map(self._real_file, files)):
+            os.makedirs(self.inside(folder), exist_ok=True)
 
     def _is_new(self, path: str) -> bool:
         return self._place_of(os.path.abspath(path)) not in self._paths.values()
@@ -236,10 +239,7 @@ class Path(type(pathlib.Path())):  # type: ignore[misc]
             """Return the paths that match `pattern`, on the disk and beside the server. `rglob` calls this, too."""
             inside, real = pathlib.Path(os.fspath(self)), pathlib.Path(str(self))
             for folder in filter(os.path.isdir, real.glob(pattern, **how)):
-                # A folder that is just named for a server may tell the others that this server exists.
-                names = set(folder.relative_to(real).parts) - set(World.current.servers)
-                if not any(map(_is_hidden, names)):
-                    disk().add_real_folder(str(folder))
+                disk().add_real_folder(folder)
             on_disk = [self / found.relative_to(inside) for found in inside.glob(pattern, **how)]
             beside = [Path(found) for found in real.glob(pattern, **how) if disk().would_copy(str(found))]
             return iter(dict.fromkeys([*on_disk, *beside]))

@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 import atexit
 import builtins
+import contextlib
 import datetime
 import importlib.util
 import inspect
@@ -198,25 +199,44 @@ class _OfTheRunningServer(ModuleType):
 
 
 class _Sys(ModuleType):
-    """Stands in for `sys`. A server that assigns to `sys.stderr` changes only its own, since a crash closes the file.
-
-    `contextlib` redirects the real streams instead. It is not in REUSED, because `print` and real modules write there.
-    """
+    """Stands in for `sys`. A server that redirects its output redirects only its own, since a crash closes the file."""
 
     def __getattr__(self, name: str) -> Any:
         world = World.current
-        real = getattr(sys, name)
-        is_redirected = real is not world.first_streams.get(name, real)
-        if is_redirected and not getattr(real, "closed", False):
-            return real
         thread = world.threads.get(world.scheduler.current)
         if thread is not None and name in thread.process.streams:
             return thread.process.streams[name]
-        return world.hidden_streams.get(name) or real
+        return world.hidden_streams.get(name) or getattr(sys, name)
 
     def __setattr__(self, name: str, value: Any) -> None:
         names = World.current.me.process.streams if name in ("stdout", "stderr") else vars(self)
         names[name] = value
+
+
+def _redirection(name: str) -> type:
+    """Return a `contextlib.redirect_stdout` or `redirect_stderr` that also changes the server's own stream `name`.
+
+    A copy in REUSED would change only that one, but `print` and real modules write to the real stream.
+    """
+
+    class Redirection(getattr(contextlib, f"redirect_{name}")):  # type: ignore[misc]
+        def __init__(self, new_target: Any) -> None:
+            super().__init__(new_target)
+            self._before: list[dict[str, Any]] = []
+
+        def __enter__(self) -> Any:
+            streams = World.current.me.process.streams
+            self._before.append({name: streams[name]} if name in streams else {})
+            streams[name] = super().__enter__()
+            return streams[name]
+
+        def __exit__(self, *exception: Any) -> None:
+            super().__exit__(*exception)
+            streams = World.current.me.process.streams
+            streams.pop(name, None)
+            streams.update(self._before.pop())
+
+    return Redirection
 
 
 FIRST_SERVER = str(pathlib.Path(__file__).resolve().parents[3] / "first_server.py")
@@ -345,6 +365,7 @@ def stand_ins() -> dict[str, Any]:
     of_os |= dict.fromkeys(("fsync", "fdatasync"), lambda file: files.disk().sync(file))
     of_os |= {"open": lambda *how, **more: files.disk().open_descriptor(*how, **more)}
     of_os["register_at_fork"] = lambda **functions: None
+    of_contextlib = {f"redirect_{name}": _redirection(name) for name in ("stdout", "stderr")}
     simulated_sys = _Sys("sys")
     vars(simulated_sys).update(path=[], argv=["server.py"], stdin=Refused("sys.stdin"))
     of_os["path"] = new_module("os.path", of_path, os.path)
@@ -361,5 +382,6 @@ def stand_ins() -> dict[str, Any]:
         "builtins": new_module("builtins", {"open": open_file}, builtins),
         "atexit": new_module("atexit", {"register": lambda function, *_, **more: function}, atexit),  # servers crash
         "pathlib": new_module("pathlib", {"Path": files.Path}, pathlib),
+        "contextlib": new_module("contextlib", of_contextlib, contextlib),
         "sys": simulated_sys,
     }

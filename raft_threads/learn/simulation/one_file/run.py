@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import sys
 from contextlib import ExitStack, closing
 from functools import partial
 from tempfile import TemporaryDirectory
@@ -39,7 +38,6 @@ class Run(Cluster):
             for context in (run_quietly(), pdb_knows_threads(self.scheduler), watchdog(self), closing(self.scheduler)):
                 stack.enter_context(context)
             stack.enter_context(known_at_every_prompt(self))
-            self.first_streams = {"stdout": sys.stdout, "stderr": sys.stderr}
             if not self.prints:
                 nowhere = stack.enter_context(open(os.devnull, "w", encoding="utf-8"))
                 self.hidden_streams = {"stdout": nowhere, "stderr": nowhere}

@@ -88,8 +88,6 @@ class World:
         self._ahead_ns = 0
         # What servers get for `sys.stdout` and `sys.stderr`, if their output is not shown.
         self.hidden_streams: dict[str, TextIO] = {}
-        # The real `sys.stdout` and `sys.stderr` at the start of the run.
-        self.first_streams: dict[str, TextIO] = {}
 
     def name_servers(self, names: Sequence[str]) -> None:
         """Say which servers the cluster has."""
