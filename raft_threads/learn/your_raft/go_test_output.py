@@ -76,8 +76,11 @@ class Runs:
         self._latest_term: Any = 0
         self._has_lab_title = False
         self._has_ended = False
-        # Whether this `go test` prints titles, as it does with -v.
+        # A test of the later labs may pass several parts on one cluster. With -v, Go's titles show where it ends.
+        # Without, the next test has begun if a part has passed, and a server that had a term is back in term 0.
         self._is_verbose = False
+        self._has_passed = False
+        self._have_a_term: set[str] = set()
 
     def begin(self, name: str) -> None:
         """Begin the next run."""
@@ -86,6 +89,8 @@ class Runs:
         self._latest_term = 0
         self._has_lab_title = False
         self._has_ended = False
+        self._has_passed = False
+        self._have_a_term = set()
 
     def see_title(self, title: str) -> None:
         """Note the title of a test, or the name in {"run": ...}."""
@@ -105,13 +110,16 @@ class Runs:
             self._is_verbose = True
         if LAST_LINE.match(line):
             self._is_verbose = False
-        # A test of the later labs may pass several parts, and restart a server in between. Only -v shows where it ends.
-        has_passed = line.lstrip().startswith("... Passed") and (self._has_lab_title or not self._is_verbose)
-        if has_passed or "--- FAIL: " in line or LAST_LINE.match(line):
+        passes = line.lstrip().startswith("... Passed")
+        if passes and not self._is_verbose:
+            self._has_passed = True
+        if (passes and self._has_lab_title) or "--- FAIL: " in line or LAST_LINE.match(line):
             self._has_ended = True
 
-    def see_term(self, term: Any) -> None:
-        """Note the term of the next state."""
-        if self._has_ended and term == 0:
+    def see_term(self, term: Any, server: str = "") -> None:
+        """Note the term of the next state, which is that of `server`."""
+        if term != 0:
+            self._have_a_term.add(server)
+        elif self._has_ended or (self._has_passed and server in self._have_a_term):
             self.begin(f"the test that starts on line {self._lines}")
         self._latest_term = term

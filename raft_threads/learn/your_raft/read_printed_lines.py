@@ -189,7 +189,7 @@ class Reader:
                     if both := go_tests.see_state():
                         raise BadLines(f"{place}: {' and '.join(both)} print at the same time; {ONE_AT_A_TIME}")
                     has_state, is_other = True, False
-                    runs.see_term(unquoted(part["term"]))
+                    runs.see_term(unquoted(part["term"]), str(part["server"]))
                     yield Line(runs.number, runs.name, seconds(part.get("time"), place), place, part)
                 elif self._incomplete is None and ("server" in part or "term" in part):
                     self._incomplete = place, "term" if "server" in part else "server"

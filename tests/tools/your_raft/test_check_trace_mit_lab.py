@@ -234,6 +234,12 @@ def test_a_test_that_passes_several_parts_on_one_cluster_is_one_run(check, gos_t
     assert "Election Safety is violated" in check(*first, "Test: no progress (4A) ...", line(0, 1, "leader", 0)).out
 
 
+def test_a_server_that_is_still_in_term_0_after_a_part_has_passed_begins_no_run(check):
+    first = [*STARTS, "Test: progress in majority (4A) ...", *elects(1, 2, 2), PASSED]
+    said = check(*first, "Test: completion after heal (4A) ...", STARTS[0], *commits([2], 1), PASSED)
+    assert said.out.startswith("Nothing is wrong in this run")
+
+
 def test_with_v_a_term_that_is_lost_between_two_parts_of_a_test_is_wrong(check):
     first = ["=== RUN   TestBasic", *STARTS, "Test: Basic leave/join ...", *elects(1, 2, 1), *elects(1, 2, 2), PASSED]
     said = check(*first, "Test: Historical queries ...", STARTS[1], *elects(2, 0, 3), PASSED)
