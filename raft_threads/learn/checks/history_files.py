@@ -100,6 +100,7 @@ def _lines_of_jepsen(text: str) -> Iterator[tuple[int, Any]]:
         process, type, f, value = match.groups()
         if process == ":nemesis" and f not in NAMES:
             continue  # its value can be any object of Clojure or Java
+        process = process.rstrip(",")  # in EDN, a comma counts as a space
         if type == "invoke":
             have_invoked.add(process)
         if is_in_lower_case and not type.islower() and process not in have_invoked:

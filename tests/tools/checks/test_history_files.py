@@ -115,8 +115,9 @@ def test_an_answer_without_an_invocation_is_rejected_if_it_is_written_like_the_l
         read_history(case("0 :invoke :write 1\n1 :ok :read 2").encode())
 
 
-def test_a_log_may_have_capitals_only_in_its_answers() -> None:
-    printed = LOG.replace(":ok", ":OK").replace(":fail", ":Fail")
+@pytest.mark.parametrize("invoke", [" :invoke", ", :invoke"])
+def test_a_log_may_have_capitals_only_in_its_answers(invoke) -> None:
+    printed = LOG.replace(":ok", ":OK").replace(":fail", ":Fail").replace(" :invoke", invoke)
     assert read_history(printed.encode()).operations() == read_history(LOG.encode()).operations()
 
 
