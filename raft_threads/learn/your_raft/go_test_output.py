@@ -106,14 +106,15 @@ class Runs:
     def see_text(self, line: str) -> None:
         """Note whether a line ends a test."""
         self._lines += 1
-        if "=== RUN" in line:
-            self._is_verbose = True
         if LAST_LINE.match(line):
+            self._has_ended = True
             self._is_verbose = False
+        elif "=== RUN" in line:
+            self._is_verbose = True
         passes = line.lstrip().startswith("... Passed")
         if passes and not self._is_verbose:
             self._has_passed = True
-        if (passes and self._has_lab_title) or "--- FAIL: " in line or LAST_LINE.match(line):
+        if (passes and self._has_lab_title) or "--- FAIL: " in line:
             self._has_ended = True
 
     def see_term(self, term: Any, server: str = "") -> None:

@@ -238,8 +238,9 @@ class Path(type(pathlib.Path())):  # type: ignore[misc]
         def glob(self, pattern: Any, **how: Any) -> Iterator[Any]:
             """Return the paths that match `pattern`, on the disk and beside the server. `rglob` calls this, too."""
             inside, real = pathlib.Path(os.fspath(self)), pathlib.Path(str(self))
-            for folder in filter(os.path.isdir, real.glob(pattern, **how)):
+            real_matches = list(real.glob(pattern, **how))
+            for folder in filter(os.path.isdir, real_matches):
                 disk().add_real_folder(folder)
             on_disk = [self / found.relative_to(inside) for found in inside.glob(pattern, **how)]
-            beside = [Path(found) for found in real.glob(pattern, **how) if disk().would_copy(str(found))]
+            beside = [Path(found) for found in real_matches if disk().would_copy(str(found))]
             return iter(dict.fromkeys([*on_disk, *beside]))
