@@ -122,6 +122,14 @@ def test_a_listing_shows_real_folders_but_not_what_a_real_run_may_have_left(tmp_
     assert simulated(*lines, "return sorted(each.name for each in data.rglob('*'))") == ["all.json", "n2", "settings"]
 
 
+@lists_what_is_beside
+@pytest.mark.parametrize("home", ["lab", "lab2"])
+def test_the_name_of_the_servers_own_folder_hides_nothing(home, tmp_path):
+    (tmp_path / home / "settings").mkdir(parents=True)
+    text = "import pathlib\ndef main(): return [each.name for each in pathlib.Path(__file__).parent.iterdir()]"
+    assert Alone(Program(str(tmp_path / home / "server.py"), text), 0).result_of("main") == ["settings"]
+
+
 def test_the_latest_redirection_or_assignment_decides_where_errors_go():
     lines = (
         "import contextlib, io, sys",

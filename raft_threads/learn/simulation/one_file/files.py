@@ -27,9 +27,15 @@ OF_OS_PATH = dict.fromkeys("exists lexists isfile isdir getsize getmtime".split(
 class Disk:
     """The disk of one server. Creating, renaming and deleting a file are durable at once; its content needs `fsync`."""
 
-    def __init__(self, root: str, real_file: Callable[[str], Optional[str]] = lambda path: None) -> None:
-        """Make an empty disk in the folder `root`. `real_file` names the file that a path is first copied from."""
+    def __init__(
+        self, root: str, real_file: Callable[[str], Optional[str]] = lambda path: None, home: str = ""
+    ) -> None:
+        """Make an empty disk in the folder `root`. `real_file` names the file that a path is first copied from.
+
+        `home` is the real folder of the server's file. Its own name, such as lab2, hides nothing.
+        """
         self._real_file = real_file
+        self._home = home
         self._root = os.path.realpath(root)
         os.makedirs(self._root + os.path.splitdrive(os.getcwd())[1])
         self._paths: dict[Any, str] = {}
@@ -67,7 +73,8 @@ class Disk:
 
     def add_real_folder(self, folder: pathlib.Path) -> None:
         """Make a real folder on this disk, unless it may hold a real run's state, which the server can't read."""
-        if not self._is_new(str(folder)) or _is_hidden(folder.parent.name):
+        is_in_a_hidden_one = os.path.abspath(folder.parent) != self._home and _is_hidden(folder.parent.name)
+        if not self._is_new(str(folder)) or is_in_a_hidden_one:
             return
         files = filter(os.path.isfile, map(str, folder.rglob("*")))
         if World.current.me.process.is_loading or all(map(self._real_file, files)):
