@@ -88,6 +88,14 @@ def _pattern_of_a_line(text: str) -> re.Pattern[str]:
     return re.compile(_LINE_OF_JEPSEN.format(type=f"{_TYPE}|{before_an_operation}"))
 
 
+def _name_of(process: str) -> str:
+    """Return one text for all ways to write a process, such as `1`, `01` and `1,`."""
+    try:
+        return repr(edn.read_value(process, 0)[0])
+    except (ValueError, RecursionError):
+        return process
+
+
 def _lines_of_jepsen(text: str) -> Iterator[tuple[int, Any]]:
     """Yield the events in the lines that tell of one. A log has others, too."""
     pattern = _pattern_of_a_line(text)
@@ -100,10 +108,9 @@ def _lines_of_jepsen(text: str) -> Iterator[tuple[int, Any]]:
         process, type, f, value = match.groups()
         if process == ":nemesis" and f not in NAMES:
             continue  # its value can be any object of Clojure or Java
-        process = process.rstrip(",")  # in EDN, a comma counts as a space
         if type == "invoke":
-            have_invoked.add(process)
-        if is_in_lower_case and not type.islower() and process not in have_invoked:
+            have_invoked.add(_name_of(process))
+        if is_in_lower_case and not type.islower() and _name_of(process) not in have_invoked:
             continue  # an ordinary line, such as `summary :OK :write 1`
         try:
             process, value = edn.read_value(process, 0)[0], edn.read_value(value, 0)[0]

@@ -115,6 +115,12 @@ def test_an_answer_without_an_invocation_is_rejected_if_it_is_written_like_the_l
         read_history(case("0 :invoke :write 1\n1 :ok :read 2").encode())
 
 
+@pytest.mark.parametrize("invoker, answerer", [("01", "1"), ("c2", '"c2"')])
+def test_an_answer_with_capitals_may_spell_its_process_in_another_way(invoker, answerer) -> None:
+    log = f"{invoker} :invoke :read nil\n{answerer} :OK :read 2"
+    assert read_history(log.encode()).operations() == read_history(log.lower().encode()).operations()
+
+
 @pytest.mark.parametrize("invoke", [" :invoke", ", :invoke"])
 def test_a_log_may_have_capitals_only_in_its_answers(invoke) -> None:
     printed = LOG.replace(":ok", ":OK").replace(":fail", ":Fail").replace(" :invoke", invoke)
