@@ -130,6 +130,38 @@ def test_the_name_of_the_servers_own_folder_hides_nothing(home, tmp_path):
     assert Alone(Program(str(tmp_path / home / "server.py"), text), 0).result_of("main") == ["settings"]
 
 
+@lists_what_is_beside
+@pytest.mark.parametrize("test", ["each.suffix", "each.is_file()", "not each.is_dir()"])
+def test_a_listing_while_the_module_loads_leaves_no_folder_of_a_real_run_behind(test, tmp_path):
+    (tmp_path / "n1").mkdir()
+    (tmp_path / "n1" / "state.json").touch()
+    (tmp_path / "config.json").touch()
+    text = f"""import pathlib
+HERE = pathlib.Path(__file__).parent
+FILES = [each.name for each in HERE.iterdir() if {test}]
+def main(): return FILES, (HERE / "n1").exists()"""
+    assert Alone(Program(str(tmp_path / "server.py"), text), 0).result_of("main") == (["config.json"], False)
+
+
+@lists_what_is_beside
+@pytest.mark.parametrize("state, empty", [("n1.json", "n1-snapshots"), ("n1/state.json", "n1/snapshots/new")])
+def test_an_empty_folder_of_a_real_run_is_hidden_with_its_state(state, empty, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "data" / empty).mkdir(parents=True)
+    (tmp_path / "data" / state).touch()
+    assert simulated("import pathlib", "return list(pathlib.Path('data').rglob('*'))") == []
+
+
+@lists_what_is_beside
+def test_a_listed_folder_is_made_on_the_disk_only_when_the_server_uses_it(tmp_path, monkeypatch):
+    """Making each one took so long that the listing of a large tree was taken for an endless loop."""
+    monkeypatch.chdir(tmp_path)
+    for name in ("used", "unused"):
+        (tmp_path / name).mkdir()
+    lines = "import os, pathlib", "listed = sorted(pathlib.Path().iterdir())", "os.stat('used')"
+    assert simulated(*lines, "return len(listed), os.listdir()") == (2, ["used"])
+
+
 def test_the_latest_redirection_or_assignment_decides_where_errors_go():
     lines = (
         "import contextlib, io, sys",

@@ -11,6 +11,7 @@ import pathlib
 import sys
 from collections.abc import Iterator
 from contextlib import suppress
+from itertools import chain
 from typing import Any, Callable, Optional
 
 from raft_threads.learn.simulation.one_file.records import DONE, Step
@@ -36,6 +37,7 @@ class Disk:
         """
         self._real_file = real_file
         self._home = home
+        self._found_folders: set[str] = set()
         self._root = os.path.realpath(root)
         os.makedirs(self._root + os.path.splitdrive(os.getcwd())[1])
         self._paths: dict[Any, str] = {}
@@ -61,6 +63,8 @@ class Disk:
             os.makedirs(os.path.dirname(inside), exist_ok=True)
         if inside not in self._paths.values() and (original := self._real_file(os.fsdecode(path))):
             self._copy(original, inside)
+        if self.would_make_folder(real):
+            os.makedirs(inside, exist_ok=True)
         self._paths[path] = inside
         return inside
 
@@ -71,14 +75,19 @@ class Disk:
         """Return whether `path` is a file beside the server that it may read, and has not asked for yet."""
         return self._is_new(path) and self._real_file(path) is not None
 
-    def add_real_folder(self, folder: pathlib.Path) -> None:
-        """Make a real folder on this disk, unless it may hold a real run's state, which the server can't read."""
-        is_in_a_hidden_one = os.path.abspath(folder.parent) != self._home and _is_hidden(folder.parent.name)
-        if not self._is_new(str(folder)) or is_in_a_hidden_one:
-            return
-        files = filter(os.path.isfile, map(str, folder.rglob("*")))
-        if World.current.me.process.is_loading or all(map(self._real_file, files)):
-            os.makedirs(self.inside(folder), exist_ok=True)
+    def offer_folder(self, path: str) -> bool:
+        """Note that a listing has found a real folder at `path`; return whether the server may see it."""
+        self._found_folders.add(os.path.abspath(path))
+        return self.would_make_folder(path)
+
+    def would_make_folder(self, path: str) -> bool:
+        """Return whether `path` is a real folder that a listing has found, and that is made here at its first use."""
+        real = os.path.abspath(path)
+        if real not in self._found_folders:
+            return False
+        if World.current.me.process.is_loading:
+            return True
+        return self._is_new(real) and not _may_hold_state(self._home, real)
 
     def _is_new(self, path: str) -> bool:
         return self._place_of(os.path.abspath(path)) not in self._paths.values()
@@ -177,6 +186,17 @@ def real_file_in(folder: str, path: str) -> Optional[str]:
     return None
 
 
+def _may_hold_state(home: str, folder: str) -> bool:
+    """Return whether a real folder may belong to the state of a real run, of which the server must see no part."""
+    above, name = os.path.split(folder.removeprefix(home + os.sep))
+    if _is_hidden(above):
+        return True
+    within = pathlib.Path(folder).rglob("*")
+    next_to_it = pathlib.Path(folder).parent.glob("*") if _is_hidden(name) else ()  # n1.json, next to n1-snapshots
+    files = filter(os.path.isfile, chain(within, next_to_it))
+    return not all(real_file_in(home, str(file)) for file in files)
+
+
 def _is_hidden(name: str) -> bool:
     """Return whether to hide a real file or folder.
 
@@ -246,8 +266,17 @@ class Path(type(pathlib.Path())):  # type: ignore[misc]
             """Return the paths that match `pattern`, on the disk and beside the server. `rglob` calls this, too."""
             inside, real = pathlib.Path(os.fspath(self)), pathlib.Path(str(self))
             real_matches = list(real.glob(pattern, **how))
-            for folder in filter(os.path.isdir, real_matches):
-                disk().add_real_folder(folder)
             on_disk = [self / found.relative_to(inside) for found in inside.glob(pattern, **how)]
             beside = [Path(found) for found in real_matches if disk().would_copy(str(found))]
-            return iter(dict.fromkeys([*on_disk, *beside]))
+            folders = [Path(found) for found in filter(os.path.isdir, real_matches) if disk().offer_folder(str(found))]
+            return iter(dict.fromkeys([*on_disk, *beside, *folders]))
+
+        # These two sort a listing, and are no use of a folder. Else a real run's would stay on the disk, but empty.
+
+        def is_dir(self, **how: Any) -> bool:
+            """Return whether this is a folder."""
+            return disk().would_make_folder(str(self)) or super().is_dir(**how)
+
+        def is_file(self, **how: Any) -> bool:
+            """Return whether this is a file."""
+            return not disk().would_make_folder(str(self)) and super().is_file(**how)
