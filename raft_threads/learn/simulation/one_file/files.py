@@ -271,7 +271,8 @@ class Path(type(pathlib.Path())):  # type: ignore[misc]
             folders = [Path(found) for found in filter(os.path.isdir, real_matches) if disk().offer_folder(str(found))]
             return iter(dict.fromkeys([*on_disk, *beside, *folders]))
 
-        # These two sort a listing, and are no use of a folder. Else a real run's would stay on the disk, but empty.
+        # Servers filter a listing with these two, so they answer for a listed folder without making it on the disk.
+        # If a real run's n1 were made there, it would be empty, and a server could take its first start for a restart.
 
         def is_dir(self, **how: Any) -> bool:
             """Return whether this is a folder."""
