@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 import itertools
 import json
 import os
@@ -305,6 +306,12 @@ def install_pysyncobj(directory: Path, monkeypatch: pytest.MonkeyPatch, answers:
     monkeypatch.setattr(command, "REPEATED", {"pysyncobj": command.REPEATED["pysyncobj"]})
 
 
+def settings_of_members(directory: Path) -> list[dict[str, float]]:
+    """A follower may be killed before it has written its settings."""
+    texts = [path.read_text(encoding="utf-8") for path in directory.glob("settings-*")]
+    return [ast.literal_eval(text) for text in texts if text]
+
+
 BESIDE_PYSYNCOBJ = "run_demo.py bench in-process --vs pysyncobj --servers 2 --rounds 1 --seconds 0.01"
 
 
@@ -315,9 +322,16 @@ BESIDE_PYSYNCOBJ = "run_demo.py bench in-process --vs pysyncobj --servers 2 --ro
 def test_pysyncobj_gets_its_period_and_the_legend_names_the_limit(say, tmp_path, monkeypatch, option, period, limits):
     install_pysyncobj(tmp_path, monkeypatch, answers=True)
     code, out, _ = say(f"{BESIDE_PYSYNCOBJ} {option}")
-    settings = {path.read_text(encoding="utf-8") for path in tmp_path.glob("settings-*")} - {""}
-    assert (code, settings) == (0, {repr({"appendEntriesPeriod": period, "autoTickPeriod": period / 2})})
+    periods = {(each["appendEntriesPeriod"], each["autoTickPeriod"]) for each in settings_of_members(tmp_path)}
+    assert (code, periods) == (0, {(period, period / 2)})
     assert f"PySyncObj sends every {period} s" in out and limits in out
+
+
+def test_a_member_of_pysyncobj_soon_dials_again_if_its_peer_was_not_listening_yet(say, tmp_path, monkeypatch):
+    """Its default of 5 s is longer than a round, so the leader could be measured without one of its followers."""
+    install_pysyncobj(tmp_path, monkeypatch, answers=True)
+    assert say(BESIDE_PYSYNCOBJ).code == 0
+    assert {each.get("connectionRetryTime") for each in settings_of_members(tmp_path)} == {0.1}
 
 
 def test_if_pysyncobj_loses_commands_bench_ends_with_one_line(say, tmp_path, monkeypatch):
