@@ -135,6 +135,10 @@ def test_browsers_get_each_module_that_their_python_imports() -> None:
 # The pages as text
 
 
+def test_github_pages_is_told_not_to_run_jekyll_which_leaves_out_names_with_an_underscore(site: Path) -> None:
+    assert list(site.rglob("__init__*")) and (site / ".nojekyll").read_bytes() == b""
+
+
 def test_each_link_leads_somewhere(site: Path) -> None:
     """To a file of the site, and to an element in it."""
     pages = {path.resolve(): path.read_text(encoding="utf-8") for path in site.rglob("*.html")}
