@@ -5,6 +5,7 @@ A difference would make the simulator accuse a sound server, or accept one that 
 
 from __future__ import annotations
 
+import os
 import re
 import socket
 import sys
@@ -14,6 +15,7 @@ import pytest
 import small_programs
 
 from raft_threads.learn.simulation.one_file import imports
+from raft_threads.learn.simulation.one_file.command import report_on
 from raft_threads.learn.simulation.one_file.imports import Program
 from raft_threads.learn.simulation.one_file.records import CannotSimulate
 from raft_threads.learn.simulation.one_file.run import Run
@@ -160,6 +162,78 @@ def test_a_listed_folder_is_made_on_the_disk_only_when_the_server_uses_it(tmp_pa
         (tmp_path / name).mkdir()
     lines = "import os, pathlib", "listed = sorted(pathlib.Path().iterdir())", "os.stat('used')"
     assert simulated(*lines, "return len(listed), os.listdir()") == (2, ["used"])
+
+
+@lists_what_is_beside
+def test_while_the_module_loads_it_may_use_a_listed_folder_that_holds_hidden_files(tmp_path):
+    (tmp_path / "n1").mkdir()
+    (tmp_path / "n1" / "state.json").touch()
+    text = """import pathlib
+HERE = pathlib.Path(__file__).parent
+(HERE / "n1").exists()
+FOLDERS = [each.name for each in HERE.iterdir() if each.is_dir()]
+def main(): return FOLDERS"""
+    assert Alone(Program(str(tmp_path / "server.py"), text), 0).result_of("main") == ["n1"]
+
+
+def first_server_with(at_import, at_start, folder):
+    """Return first_server.py with more lines, as a file in `folder`. They can use DATA, which is `folder`/data."""
+    text = Path(imports.FIRST_SERVER).read_text(encoding="utf-8")
+    paths = "from pathlib import Path\nHERE = Path(__file__).parent\nDATA = HERE / 'data'"
+    text = text.replace("TIMING = ", f"{paths}\n{at_import}\nTIMING = ")
+    text = text.replace("        self.state = ", f"        {at_start}\n        self.state = ")
+    return Program(str(folder / "server.py"), text)
+
+
+READS_META = "if (DATA / name).exists(): (DATA / name / 'meta.json').read_bytes()"
+DELETES_LEFTOVERS = "for each in DATA.iterdir():\n    for file in each.glob('*.tmp'): file.unlink()"
+# What a real run has left in DATA, and what the server does at import and in `Server(name)`.
+BESIDE_A_REAL_RUN = {
+    "it deletes leftovers": (["n1/meta.json"], DELETES_LEFTOVERS, READS_META),
+    "it looks for files": (["n1/meta.json"], "[os.path.isdir(each) for each in DATA.iterdir()]", READS_META),
+    "it makes its folder": (
+        ["n1/meta.json"],
+        "list(HERE.iterdir())\nif not DATA.is_dir(): DATA.mkdir()",
+        "os.listdir(DATA)",
+    ),
+    "it loads unless its folder is empty": (
+        ["n1.json", "snapshots/"],
+        "",
+        "if any(DATA.iterdir()): (DATA / f'{name}.json').read_bytes()",
+    ),
+}
+
+
+@lists_what_is_beside
+@pytest.mark.parametrize("name", BESIDE_A_REAL_RUN)
+def test_a_server_that_lists_its_folder_passes_beside_what_a_real_run_has_left(name, tmp_path):
+    left, at_import, at_start = BESIDE_A_REAL_RUN[name]
+    for path in left:
+        (tmp_path / "data" / os.path.dirname(path)).mkdir(parents=True, exist_ok=True)
+        (tmp_path / "data" / path).touch()
+    report = report_on(first_server_with(at_import, at_start, tmp_path), 0)
+    assert report.commands and not report.caption
+
+
+@lists_what_is_beside
+def test_if_a_seed_cannot_be_simulated_without_real_folders_either_the_first_error_is_reported(tmp_path):
+    (tmp_path / "data").mkdir()
+    with pytest.raises(CannotSimulate, match="os.fork can't be simulated"):
+        report_on(first_server_with("os.fork() if any(HERE.iterdir()) else os.pipe()", "", tmp_path), 0)
+
+
+def test_a_seed_runs_only_once_if_no_listing_has_found_a_real_folder(tmp_path, capsys):
+    (tmp_path / "data").mkdir()
+    with pytest.raises(CannotSimulate, match="os.fork can't be simulated"):
+        report_on(first_server_with("print(list(HERE.glob('*.tmp'))); os.fork()", "", tmp_path), 0, prints=True)
+    assert capsys.readouterr().out == "[]\n"
+
+
+def test_after_a_redirection_the_real_stream_is_back(capsys):
+    redirects = "import contextlib, io", "with contextlib.redirect_stdout(io.StringIO()): pass"
+    simulated(*redirects)
+    print("afterwards")
+    assert capsys.readouterr().out == "afterwards\n"
 
 
 def test_the_latest_redirection_or_assignment_decides_where_errors_go():

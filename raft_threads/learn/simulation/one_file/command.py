@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 from bdb import BdbQuit
 from collections.abc import Sequence
+from contextlib import suppress
 from functools import lru_cache, partial
 from pathlib import Path
 from typing import NamedTuple, Optional
@@ -41,10 +42,24 @@ class Report(NamedTuple):
 def report_on(program: Program, seed: int, prints: bool = False) -> Report:
     """Run one seed. Raises CannotSimulate."""
     run = Run(program, seed, prints)
+    try:
+        return _played(run)
+    except CannotSimulate:
+        # A listed folder of a real run is empty on the simulated disk, so a server may miss its files there. Another
+        # server with the same listing may need that folder. No rule for the disk serves both, so we try both disks.
+        if any(disk.found_folders for disk in run.disks.values()):
+            again = Run(program, seed, prints)
+            again.lists_real_folders = False
+            with suppress(CannotSimulate):
+                return _played(again)
+        raise
+
+
+def _played(run: Run) -> Report:
     mistake = run.play()
     if mistake is None:
         return Report(run.acknowledged)
-    return Report(run.acknowledged, mistake.caption(), mistake.picture(program.sources), mistake.rules)
+    return Report(run.acknowledged, mistake.caption(), mistake.picture(run.program.sources), mistake.rules)
 
 
 @lru_cache(maxsize=1)

@@ -37,7 +37,7 @@ class Disk:
         """
         self._real_file = real_file
         self._home = home
-        self._found_folders: set[str] = set()
+        self.found_folders: set[str] = set()
         self._root = os.path.realpath(root)
         os.makedirs(self._root + os.path.splitdrive(os.getcwd())[1])
         self._paths: dict[Any, str] = {}
@@ -77,13 +77,15 @@ class Disk:
 
     def offer_folder(self, path: str) -> bool:
         """Note that a listing has found a real folder at `path`; return whether the server may see it."""
-        self._found_folders.add(os.path.abspath(path))
+        if not World.current.lists_real_folders:
+            return False
+        self.found_folders.add(os.path.abspath(path))
         return self.would_make_folder(path)
 
     def would_make_folder(self, path: str) -> bool:
         """Return whether `path` is a real folder that a listing has found, and that is made here at its first use."""
         real = os.path.abspath(path)
-        if real not in self._found_folders:
+        if real not in self.found_folders:
             return False
         if World.current.me.process.is_loading:
             return True
