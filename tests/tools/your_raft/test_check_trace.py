@@ -56,6 +56,21 @@ def check(capsys: pytest.CaptureFixture[str], *arguments: Any) -> tuple[int, str
     return code, "".join(capsys.readouterr())
 
 
+@pytest.mark.parametrize(
+    ("voter", "is_asked"),
+    [({"voted_for": None}, True), ({"voted_for": None, "term": 0}, False), ({"voted_for": 2}, False)],
+    ids=["no vote in that term", "an older term", "another vote"],
+)
+def test_a_leader_without_a_majority_may_have_a_voter_that_has_not_noted_its_vote(
+    voter: dict[str, Any], is_asked: bool, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    follower = {"server": 2, "role": "follower", "log": [], **voter}
+    (tmp_path / "all.jsonl").write_text(printed(follower, {"log": []}, follower), encoding="utf-8")
+    code, said = check(capsys, tmp_path / "all.jsonl")
+    assert code == 1 and "Read again:\n   F2.Candidates.2" in said
+    assert ("If S2 did say yes, it has not noted that in voted_for (F2.RequestVote.2.1)." in said) == is_asked
+
+
 # A small Raft in another style
 
 
