@@ -21,6 +21,8 @@ class Variant(NamedTuple):
 
 NO_STATES = {"print(json.dumps(state), file=sys.stderr, flush=True)": "pass"}
 SECOND_VOTE = {" and self.voted_for in (None, sender)": ""}
+VOTE_NOT_NOTED = {"            self.voted_for = sender\n": ""}
+NO_FLUSH = {"print(json.dumps(message), flush=True)": "print(json.dumps(message))"}
 NOTHING_SAVED = {"if self.file.exists():": "if False:"}
 STAYS_LEADER = {'None, "follower"\n': 'None, self.role if self.role == "leader" else "follower"\n'}
 LEADS = '        elif self.role == "leader":'
@@ -45,6 +47,7 @@ MISTAKES = {
     "a stale read": Variant(reads_its_store(f'self.role == "leader" and {HAS_COMMITTED}'), "S8.8"),
     "nothing saved": Variant(NOTHING_SAVED, "F2.State.1", "--kill"),
     "a second vote, and no states": Variant({**SECOND_VOTE, **NO_STATES}, "F2.RequestVote.2.1"),
+    "a vote not noted, and no states": Variant({**VOTE_NOT_NOTED, **NO_STATES}, "F2.RequestVote.2.1"),
 }
 MORE_MISTAKES = {
     "nothing saved, and no states": Variant({**NOTHING_SAVED, **NO_STATES}, "F2.State.1", "--kill"),

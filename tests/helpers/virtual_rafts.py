@@ -22,6 +22,7 @@ from raft_threads.learn.your_raft.check_raft.cluster import Cluster
 from raft_threads.learn.your_raft.check_raft.run_log import Record
 
 TICK = 0.01  # how often my_raft.py looks at its timer
+BUFFER = 8192  # how much of its standard output Python 3.11 keeps back from a pipe, unless it is flushed
 
 
 class VirtualFile:
@@ -54,6 +55,7 @@ class VirtualProcess:
         self._inbox: list[bytes] = []
         self.input = SimpleNamespace(put=self._inbox.append)
         self._errors: list[str] = []
+        self._unflushed: list[str] = []
         self._server, self._has_timer, self._has_ended = None, True, False
         self._globals: dict = {"print": self._print}
         exec(cluster.code, self._globals)
@@ -61,10 +63,13 @@ class VirtualProcess:
         self._globals["Path"] = lambda folder, name: VirtualFile(cluster.files, name)
 
     def _print(self, line: str, file: object = None, flush: bool = False) -> None:
-        if file is None:
-            self._cluster.lines.append((self, line))
-        else:
+        if file is not None:
             self._errors.append(line)
+            return
+        self._unflushed.append(line)
+        if flush or sum(map(len, self._unflushed)) > BUFFER:
+            self._cluster.lines += [(self, each) for each in self._unflushed]
+            self._unflushed = []
 
     def run(self) -> None:
         while self._inbox and not self._has_ended:

@@ -23,10 +23,12 @@ from planted_rafts import (
     INDEXES_BY_NUMBER,
     MISTAKES,
     MORE_MISTAKES,
+    NO_FLUSH,
     NO_STATES,
     SOUND,
     STALLS,
     SUBTLE_MISTAKES,
+    VOTE_NOT_NOTED,
     Variant,
     check_raft,
     check_variant,
@@ -90,6 +92,22 @@ def test_a_mistake_is_named_without_printed_states(tmp_path: Path, name: str) ->
     assert (said.code, rule_named(said.out)) == (1, ALL[name].rule), said
 
 
+def test_a_vote_that_is_not_noted_is_found_in_nine_of_ten_runs_without_printed_states(tmp_path: Path) -> None:
+    variant = MISTAKES["a vote not noted, and no states"]
+    runs = [check_virtually(variant, tmp_path, seed=seed) for seed in range(10)]
+    assert sum((said.code, rule_named(said.out)) == (1, variant.rule) for said in runs) >= 9
+
+
+def test_printed_states_that_lack_a_vote_also_point_to_the_voter(tmp_path: Path) -> None:
+    """The leader seems to lack a majority, unless the first election happens to show two votes of one server."""
+    advice = r"If n\d did say yes, it has not noted that in voted_for \(F2.RequestVote.2.1\)"
+    runs = [check_virtually(Variant(VOTE_NOT_NOTED), tmp_path, seed=seed) for seed in range(20)]
+    assert {said.code for said in runs} == {1}
+    blame_the_leader = [said for said in runs if rule_named(said.out) != "F2.RequestVote.2.1"]
+    assert {rule_named(said.out) for said in blame_the_leader} == {"F2.Candidates.2"}
+    assert all(re.search(advice, said.out) for said in blame_the_leader)
+
+
 def test_a_command_that_is_applied_twice_is_shown_with_its_two_entries(tmp_path: Path) -> None:
     said = check_virtually(without_states(SUBTLE_MISTAKES["a command applied twice"]), tmp_path)
     assert (said.code, rule_named(said.out)) == (1, ALL["a command applied twice"].rule), said
@@ -110,7 +128,8 @@ def test_a_next_index_that_goes_back_beyond_the_start_of_the_log_is_a_mistake(tm
 def test_without_a_time_a_slow_program_gets_every_fault(tmp_path: Path) -> None:
     slow = without_states(Variant({"uniform(0.15, 0.3)": "uniform(2, 4)", "0.05 if": "0.5 if"}))
     said = check_virtually(slow, tmp_path)
-    assert said.code == 0 and "Nothing is wrong in this run: 10 faults" in said.out and "--time" not in said.out, said
+    # With bad luck, a fault's situation does not arise in two attempts. But no fault may wait for "a longer --time".
+    assert said.code == 0 and "Nothing is wrong in this run" in said.out and "--time" not in said.out, said
 
 
 def test_a_program_that_prints_no_line_where_a_follower_commits_is_told_so(tmp_path: Path) -> None:
@@ -421,6 +440,14 @@ def test_a_leader_that_is_elected_again_must_not_count_the_replies_of_its_earlie
 def test_real_processes_that_stall_are_explained(name: str, tmp_path: Path) -> None:
     ended = check_variant(without_states(STALLS[name]), tmp_path, "--time=120")
     assert ended.returncode == 2 and STALLS[name].rule in ended.stderr, ended
+
+
+@pytest.mark.soak
+def test_real_processes_that_do_not_flush_are_asked_about_that(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A larger buffer, as from Python 3.14 on, is not full before the time for init is over."""
+    monkeypatch.delenv("PYTHONUNBUFFERED", raising=False)
+    ended = check_variant(Variant(NO_FLUSH), tmp_path)
+    assert ended.returncode == 2 and re.search("flush each message|not answered init.* flush", ended.stderr), ended
 
 
 @pytest.mark.soak

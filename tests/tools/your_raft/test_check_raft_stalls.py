@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from planted_rafts import ANSWERS, SOUND, STALLS, Variant, without_states
+from planted_rafts import ANSWERS, NO_FLUSH, SOUND, STALLS, Variant, without_states
 from virtual_rafts import check_virtually
 
 from raft_threads.learn.your_raft.check_raft.exceptions import Exceptions
@@ -32,7 +32,32 @@ def explanation(variant: Variant, folder: Path) -> str:
     "name", [pytest.param(name, marks=[pytest.mark.soak] * (name == LATE_IN_A_RUN)) for name in STALLS]
 )
 def test_a_planted_stall_is_explained_by_its_cause(tmp_path: Path, name: str) -> None:
-    assert STALLS[name].rule in explanation(STALLS[name], tmp_path)
+    text = explanation(STALLS[name], tmp_path)
+    assert STALLS[name].rule in text and "flush" not in text
+
+
+def test_a_program_whose_first_lines_come_late_and_in_one_burst_is_first_asked_whether_it_flushes(tmp_path) -> None:
+    text = explanation(Variant(NO_FLUSH), tmp_path)
+    assert text.partition("?")[0].endswith("Does the program flush each message"), text
+
+
+# Its output waits until the clock shows 5 s.
+STARTS_LATE = {
+    "    def end_step(self):\n": "    def end_step(self):\n        if time.monotonic() < 5:\n            return\n",
+    "self.shown = [], None\n        self.reset_timer()": "self.shown, self.deadline = [], None, 5",
+}
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [
+        {**STARTS_LATE, ANSWERS: "if False:"},
+        {"random.uniform(0.15, 0.3)": "0.02", "granted = term": "granted = False and term"},
+    ],
+    ids=["a late start", "many terms at once"],
+)
+def test_neither_a_late_start_nor_hasty_elections_alone_are_taken_for_a_missing_flush(changes, tmp_path) -> None:
+    assert "flush" not in explanation(Variant(changes), tmp_path)
 
 
 @pytest.mark.parametrize(

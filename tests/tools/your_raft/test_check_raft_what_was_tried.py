@@ -12,6 +12,7 @@ from planted_rafts import (
     FORWARDS,
     HEARTBEAT_TIMERS,
     MISTAKES,
+    RECEIVES,
     REMEMBERS_ANSWERS,
     SOUND,
     Variant,
@@ -21,10 +22,11 @@ from planted_rafts import (
 )
 from virtual_rafts import check_virtually
 
-from raft_threads.learn.your_raft.check_raft import faults
+from raft_threads.learn.your_raft.check_raft import cluster, faults
 from raft_threads.learn.your_raft.check_raft.faults import Faults
 
 READ_AT_OLD_LEADER = "a read at an old leader, after the new one has written"
+EQUAL_CANDIDATES = "a voter that two candidates with equal logs ask in one term"
 TIMES_OUT = '        if self.role == "leader":\n            for other'
 # The leader steps down as soon as one follower has missed three heartbeats. That is wasteful, but safe.
 SOON_STEPS_DOWN = {
@@ -38,11 +40,18 @@ SOON_STEPS_DOWN = {
 # A server runs for election only in terms that are its own.
 TAKES_TURNS = {"self.current_term += 1": "self.current_term += 1 + (int(self.id[1:]) - self.current_term - 1) % 3"}
 NEVER_RETRIES = {**FORWARDS, **REMEMBERS_ANSWERS, "= time.monotonic() + 0.5,": "= time.monotonic() + 1000,"}
+# A leader ignores candidates, and steps down only when it hears from the next leader.
+LEADER_NEVER_VOTES = {
+    RECEIVES: f"""        if self.role == "leader" and body["type"] == "request_vote":
+            return
+{RECEIVES}"""
+}
 # By fault: a sound program in which its situation can't arise.
 OUT_OF_REACH = {
     READ_AT_OLD_LEADER: SOON_STEPS_DOWN,
     "an old leader that can send, but not receive": SOON_STEPS_DOWN,
     "old entries arrive late, and two candidates in one term": TAKES_TURNS,
+    EQUAL_CANDIDATES: LEADER_NEVER_VOTES,
     "a forwarded write and its retry arrive late": NEVER_RETRIES,
     "a new leader that hears only of old entries on a majority": DIALECTS["a no-op after next_index is set"],
 }
@@ -87,6 +96,16 @@ def test_a_fault_whose_situation_does_not_arise_runs_again_and_is_listed_as_not_
     said = check_virtually(without_states(Variant(OUT_OF_REACH[name])), tmp_path)
     assert f"{name} (the messages did not show it in 2 attempts)" in untried_in(said)
     assert "Nothing is wrong in this run: 0 faults" in said.out
+
+
+def test_two_candidates_count_only_if_a_voter_that_notes_no_vote_would_say_yes_to_both(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Many requests are late here, and arrive when the winner has lengthened the voter's log."""
+    keep_only(EQUAL_CANDIDATES, monkeypatch)
+    monkeypatch.setattr(cluster, "LATE", 0.3)
+    runs = [check_virtually(MISTAKES["a vote not noted, and no states"], tmp_path, seed=seed) for seed in range(20)]
+    assert all(said.code == 1 or EQUAL_CANDIDATES in untried_in(said) for said in runs)
 
 
 def test_a_fault_counts_as_tried_if_its_second_attempt_succeeds(

@@ -21,6 +21,8 @@ MANY_TERMS, FEW = 3, 5
 # A leader has lasted if it sent so many AppendEntries, and such a share of all. Then the elections are not the trouble:
 # any busy machine causes a few.
 ENOUGH_APPENDS, ENOUGH_SHARE = 50, 0.2
+# A server's first line is late after so many seconds, and the lines within so many seconds of it are one burst.
+_LATE, _BURST = 1.0, 0.1
 
 
 class Cause(NamedTuple):
@@ -40,6 +42,7 @@ def explain_stall(cluster: Cluster, connected: Collection[str], seconds: float) 
     since = record.now() - seconds
     stall = Stall(record.traffic, cluster.names, connected, since)
     cause = stall.cause()
+    yield from _of_a_missing_flush(record.traffic, connected)
     if cause is None:
         yield "We can't tell why from these messages. With the types and fields of Figure 2, they would show more."
     else:
@@ -55,6 +58,22 @@ def explain_stall(cluster: Cluster, connected: Collection[str], seconds: float) 
         yield "We have dropped messages to keep up. Run it again if this machine is busy, or else send fewer."
     yield f"Sent in the last {seconds:.0f} s:"
     yield from (f"   {stall.sent_by(server)}" for server in sorted(connected))
+
+
+def _of_a_missing_flush(traffic: Sequence[Step], servers: Collection[str]) -> Iterator[str]:
+    """Yield the sign of buffered output, and the question, if a server shows that sign.
+
+    A candidate's requests fill the buffer, and push init_ok out before the time for init is over.
+    """
+    for server in sorted(servers):
+        sent = [step for step in traffic if step.what == SENT and step.message.sender == server]
+        burst = [step.message for step in sent if step.when <= sent[0].when + _BURST]
+        terms = {message.term for message in burst if message.asks(RequestVote)}
+        if len(terms) >= MANY_TERMS and sent[0].when >= _LATE:
+            late = f"The first line of {server} came after {sent[0].when:.0f} s"
+            yield f"{late}, in one burst with the RequestVotes of {len(terms)} terms."
+            yield "Does the program flush each message? Otherwise its output waits in a buffer until that is full."
+            return
 
 
 def is_catching_up(cluster: Cluster, connected: Collection[str], seconds: float) -> bool:

@@ -59,6 +59,7 @@ class Faults:
             "an old leader that can send, but not receive": self._one_way,
             f"a leader that is elected again{old_replies}": self._leader_returns,
             "any half disconnected": self._any_half,
+            "a voter that two candidates with equal logs ask in one term": self._two_equal_candidates,
         }
 
     def untried(self) -> list[str]:
@@ -152,14 +153,7 @@ class Faults:
             for later in self._steps.append_entries_since(start)
             for held in cluster.held()
         )
-        self._steps.say("partition: every server isolated, until two servers are candidates in one term")
-        self._steps.cut_all()
-        self._steps.release()
-        cluster.holds_votes = True
-        has_two = self._steps.await_election(
-            lambda: len(terms := self._steps.terms(CANDIDATE)) > len(set(terms.values()))
-        )
-        self._steps.release()
+        has_two = self._steps.isolate_until_two_candidates()
         return is_overtaken and has_two
 
     def _kill(self) -> bool:
@@ -384,6 +378,20 @@ class Faults:
     def _any_half(self) -> bool:
         self._steps.serve(self._steps.cut_off(random.sample(self._names, (len(self._names) - 1) // 2)))
         return True
+
+    def _two_equal_candidates(self) -> bool:
+        """A server votes for one of them, and only that vote is a reason to deny the other (§5.2).
+
+        In `_two_candidates`, clients lengthen the isolated leader's log, so it denies both votes anyway.
+        """
+        cluster, start = self._cluster, len(self._record.traffic)
+        cluster.clients_pause = True
+        self._steps.wait(1)  # now the logs are equal
+        self._steps.isolate_until_two_candidates("; clients pause")
+        cluster.cut()  # the second candidate's requests are still in flight
+        cluster.run_until(lambda: False, 2 * DELAY)
+        cluster.clients_pause = False
+        return self._steps.await_vote_between_equals(start)
 
 
 def _last_index(message: Message) -> int:

@@ -7,12 +7,12 @@ from collections.abc import Collection, Iterable
 from typing import Callable, NoReturn
 
 from raft_threads.learn.checks.histories import CAS, READ, WRITE
-from raft_threads.learn.checks.states import LEADER
+from raft_threads.learn.checks.states import CANDIDATE, LEADER
 from raft_threads.learn.your_raft.check_raft.cluster import Cluster
 from raft_threads.learn.your_raft.check_raft.explain_stall import explain_stall, is_catching_up
 from raft_threads.learn.your_raft.check_raft.server_process import NotJudged
 from raft_threads.learn.your_raft.check_raft.traffic import ARRIVED, Message
-from raft_threads.messages import AppendEntries
+from raft_threads.messages import AppendEntries, RequestVote
 
 # A majority has served clients when it has executed so many writes.
 ENOUGH = 3
@@ -78,6 +78,16 @@ class Steps:
     def cut_all(self) -> None:
         self._cluster.cut(*([name] for name in self._names))
 
+    def isolate_until_two_candidates(self, remark: str = "") -> bool:
+        """Hold all RequestVotes until two servers run in one term, and then release them. Return whether two did."""
+        self.say(f"partition: every server isolated, until two servers are candidates in one term{remark}")
+        self.cut_all()
+        self.release()
+        self._cluster.holds_votes = True
+        has_two = self.await_election(lambda: len(terms := self.terms(CANDIDATE)) > len(set(terms.values())))
+        self.release()
+        return has_two
+
     def release(self) -> None:
         self._cluster.holds = None
         self._cluster.release()
@@ -106,6 +116,21 @@ class Steps:
             return any(confirms_own_entry(each) and (not at or each.sender in at) for each in replies)
 
         return self.wait_for(is_there, 1)
+
+    def await_vote_between_equals(self, start: int) -> bool:
+        """Wait for the vote of a server that two candidates with equal logs have asked between step `start` and now.
+
+        A request that arrives later doesn't count, because the winner may have lengthened the voter's log by then.
+        """
+        traffic = self._record.traffic
+        arrived = [step.message for step in traffic[start:] if step.what == ARRIVED]
+        requests = [message for message in arrived if message.asks(RequestVote)]
+
+        def has_voted() -> bool:
+            votes = (step.message for step in traffic[start:] if step.message.answers(RequestVote))
+            return any(_is_from_an_equal_rival(request, vote) for vote in votes if vote.answer for request in requests)
+
+        return self.wait_for(has_voted, 1 / 4)
 
     def start(self) -> None:
         for name in self._names:
@@ -165,3 +190,10 @@ class Steps:
 def confirms_own_entry(reply: Message) -> bool:
     """Return whether a follower accepts an entry of its leader's own term."""
     return reply.accepts_entries() and any(entry.term == reply.term for entry in reply.append_entries.entries[-1:])
+
+
+def _is_from_an_equal_rival(request: Message, vote: Message) -> bool:
+    """Return whether `request` differs only in its candidate from the RequestVote that got this vote."""
+    granted = vote.request_vote
+    is_equal = request.request_vote._replace(candidate_id=granted.candidate_id) == granted
+    return is_equal and request.receiver == vote.sender and request.sender != vote.receiver
