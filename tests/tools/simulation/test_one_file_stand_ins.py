@@ -216,6 +216,18 @@ def test_a_server_that_lists_its_folder_passes_beside_what_a_real_run_has_left(n
 
 
 @lists_what_is_beside
+@pytest.mark.parametrize("prints", [True, False])
+def test_where_a_servers_output_is_shown_so_is_the_reason_for_its_second_run(prints, tmp_path, capsys):
+    """That reason may be a mistake of the server, as here: it takes a folder for a file."""
+    (tmp_path / "data").mkdir()
+    report_on(first_server_with("[each.read_bytes() for each in HERE.iterdir()]", "", tmp_path), 0, prints)
+    assert (
+        bool(re.search(r"runs again with no real folders listed.*line \d+: \w+Error", capsys.readouterr().err))
+        == prints
+    )
+
+
+@lists_what_is_beside
 def test_if_a_seed_cannot_be_simulated_without_real_folders_either_the_first_error_is_reported(tmp_path):
     (tmp_path / "data").mkdir()
     with pytest.raises(CannotSimulate, match="os.fork can't be simulated"):
