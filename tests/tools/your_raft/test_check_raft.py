@@ -32,6 +32,7 @@ from planted_rafts import (
     Variant,
     check_raft,
     check_variant,
+    program_of,
     rule_named,
     without_states,
 )
@@ -443,11 +444,13 @@ def test_real_processes_that_stall_are_explained(name: str, tmp_path: Path) -> N
 
 
 @pytest.mark.soak
-def test_real_processes_that_do_not_flush_are_asked_about_that(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A larger buffer, as from Python 3.14 on, is not full before the time for init is over."""
+@needs_taskkill
+def test_real_processes_that_do_not_flush_are_asked_about_that(say: Say, monkeypatch: pytest.MonkeyPatch) -> None:
+    """If Python has a larger buffer, as from 3.14 on, it is not full before the time for init is over."""
     monkeypatch.delenv("PYTHONUNBUFFERED", raising=False)
-    ended = check_variant(Variant(NO_FLUSH), tmp_path)
-    assert ended.returncode == 2 and re.search("flush each message|not answered init.* flush", ended.stderr), ended
+    monkeypatch.setattr(steps.Steps, "_progress_timeout", lambda self: 4.0)
+    said = say("check-raft", sys.executable, "-S", "-c", program_of(Variant(NO_FLUSH)))
+    assert said.code == 2 and re.search("flush each message|not answered init.* flush", said.err), said
 
 
 @pytest.mark.soak

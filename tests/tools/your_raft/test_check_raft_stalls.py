@@ -41,6 +41,12 @@ def test_a_program_whose_first_lines_come_late_and_in_one_burst_is_first_asked_w
     assert text.partition("?")[0].endswith("Does the program flush each message"), text
 
 
+def test_a_report_that_asks_about_flush_does_not_go_on_to_say_that_it_cannot_tell(tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr(Stall, "cause", lambda self: None)
+    text = explanation(Variant(NO_FLUSH), tmp_path)
+    assert "flush each message" in text and "We can't tell why" not in text
+
+
 # Its output waits until the clock shows 5 s.
 STARTS_LATE = {
     "    def end_step(self):\n": "    def end_step(self):\n        if time.monotonic() < 5:\n            return\n",

@@ -42,12 +42,15 @@ def explain_stall(cluster: Cluster, connected: Collection[str], seconds: float) 
     since = record.now() - seconds
     stall = Stall(record.traffic, cluster.names, connected, since)
     cause = stall.cause()
-    yield from _of_a_missing_flush(record.traffic, connected)
-    if cause is None:
-        yield "We can't tell why from these messages. With the types and fields of Figure 2, they would show more."
-    else:
+    burst = _late_burst(record.traffic, connected)
+    if burst:
+        yield burst
+        yield "Does the program flush each message? Otherwise its output waits in a buffer until that is full."
+    if cause is not None:
         yield f"The first step that does not happen: {cause.step}."
         yield cause.evidence
+    elif not burst:
+        yield "We can't tell why from these messages. With the types and fields of Figure 2, they would show more."
     if record.exceptions.first:
         yield "Look at the exception below first. Has it ended a thread, or a handler before its work was done?"
     if cluster.stray_answer:
@@ -60,8 +63,8 @@ def explain_stall(cluster: Cluster, connected: Collection[str], seconds: float) 
     yield from (f"   {stall.sent_by(server)}" for server in sorted(connected))
 
 
-def _of_a_missing_flush(traffic: Sequence[Step], servers: Collection[str]) -> Iterator[str]:
-    """Yield the sign of buffered output, and the question, if a server shows that sign.
+def _late_burst(traffic: Sequence[Step], servers: Collection[str]) -> str:
+    """Return the evidence that a server's output has waited in a buffer, if there is any.
 
     A candidate's requests fill the buffer, and push init_ok out before the time for init is over.
     """
@@ -71,9 +74,8 @@ def _of_a_missing_flush(traffic: Sequence[Step], servers: Collection[str]) -> It
         terms = {message.term for message in burst if message.asks(RequestVote)}
         if len(terms) >= MANY_TERMS and sent[0].when >= _LATE:
             late = f"The first line of {server} came after {sent[0].when:.0f} s"
-            yield f"{late}, in one burst with the RequestVotes of {len(terms)} terms."
-            yield "Does the program flush each message? Otherwise its output waits in a buffer until that is full."
-            return
+            return f"{late}, in one burst with the RequestVotes of {len(terms)} terms."
+    return ""
 
 
 def is_catching_up(cluster: Cluster, connected: Collection[str], seconds: float) -> bool:
