@@ -392,11 +392,11 @@ NAMED = {
 }
 
 
-def program(name: str, *edit: str) -> Program:
-    """Return a server, with each text of `edit` replaced by the next one."""
+def program(name: str, *edit: str, moved_to: Path | None = None) -> Program:
+    """Return a server, with each text of `edit` replaced by the next one. It may act as if it were another file."""
     path = Path(FIRST_SERVER) if name == FIRST else FOLDER / f"{name}.py"
     text = path.read_text(encoding="utf-8")
     for old, new in zip(edit[::2], edit[1::2]):
         assert text.count(old) == 1, old
         text = text.replace(old, new)
-    return Program(str(path), text)
+    return Program(str(moved_to or path), text)

@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 import small_programs
+from one_file_servers import FIRST, program
 
 from raft_threads.learn.simulation.one_file import imports
 from raft_threads.learn.simulation.one_file.command import report_on
@@ -178,11 +179,10 @@ def main(): return FOLDERS"""
 
 def first_server_with(at_import, at_start, folder):
     """Return first_server.py with more lines, as a file in `folder`. They can use DATA, which is `folder`/data."""
-    text = Path(imports.FIRST_SERVER).read_text(encoding="utf-8")
     paths = "from pathlib import Path\nHERE = Path(__file__).parent\nDATA = HERE / 'data'"
-    text = text.replace("TIMING = ", f"{paths}\n{at_import}\nTIMING = ")
-    text = text.replace("        self.state = ", f"        {at_start}\n        self.state = ")
-    return Program(str(folder / "server.py"), text)
+    loads = "TIMING = ", f"{paths}\n{at_import}\nTIMING = "
+    starts = "        self.state = ", f"        {at_start}\n        self.state = "
+    return program(FIRST, *loads, *starts, moved_to=folder / "server.py")
 
 
 READS_META = "if (DATA / name).exists(): (DATA / name / 'meta.json').read_bytes()"

@@ -58,8 +58,11 @@ class Steps:
 
     def append_entries_since(self, start: int, what: str = ARRIVED) -> list[Message]:
         """Return the AppendEntries that have arrived, or were SENT, since the run's traffic had `start` steps."""
+        return self._requests_since(start, AppendEntries, what)
+
+    def _requests_since(self, start: int, kind: type[AppendEntries] | type[RequestVote], what: str) -> list[Message]:
         messages = (step.message for step in self._record.traffic[start:] if step.what == what)
-        return [message for message in messages if message.asks(AppendEntries)]
+        return [message for message in messages if message.asks(kind)]
 
     def cut_off(self, minority: list[str], remark: str = "") -> list[str]:
         """Partition the network in two, and return the majority."""
@@ -122,13 +125,12 @@ class Steps:
 
         A request that arrives later doesn't count, because the winner may have lengthened the voter's log by then.
         """
-        traffic = self._record.traffic
-        arrived = [step.message for step in traffic[start:] if step.what == ARRIVED]
-        requests = [message for message in arrived if message.asks(RequestVote)]
+        requests = self._requests_since(start, RequestVote, ARRIVED)
 
         def has_voted() -> bool:
-            votes = (step.message for step in traffic[start:] if step.message.answers(RequestVote))
-            return any(_is_from_an_equal_rival(request, vote) for vote in votes if vote.answer for request in requests)
+            messages = (step.message for step in self._record.traffic[start:])
+            votes = (message for message in messages if message.answers(RequestVote) and message.answer)
+            return any(_is_from_an_equal_rival(request, vote) for vote in votes for request in requests)
 
         return self.wait_for(has_voted, 1 / 4)
 
