@@ -322,8 +322,9 @@ BESIDE_PYSYNCOBJ = "run_demo.py bench in-process --vs pysyncobj --servers 2 --ro
 def test_pysyncobj_gets_its_period_and_the_legend_names_the_limit(say, tmp_path, monkeypatch, option, period, limits):
     install_pysyncobj(tmp_path, monkeypatch, answers=True)
     code, out, _ = say(f"{BESIDE_PYSYNCOBJ} {option}")
-    periods = {(each["appendEntriesPeriod"], each["autoTickPeriod"]) for each in settings_of_members(tmp_path)}
-    assert (code, periods) == (0, {(period, period / 2)})
+    settings = settings_of_members(tmp_path)
+    wanted = {"appendEntriesPeriod": period, "autoTickPeriod": period / 2, "connectionRetryTime": 0.1}
+    assert code == 0 and settings and all(each == wanted for each in settings), settings
     assert f"PySyncObj sends every {period} s" in out and limits in out
 
 
