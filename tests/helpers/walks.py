@@ -1,7 +1,10 @@
 """Sessions with pdb in the recommended tests, and the stops that they make."""
 
 import re
+import shutil
 import sys
+
+from processes import ROOT
 
 TRACE = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "--trace"]
 SIMULATED = "tests/cluster/test_section_5_2_elections_on_servers.py::"
@@ -48,3 +51,16 @@ class Walk:
 
     def is_only_in(self, files):
         return all(re.fullmatch(files, file) for _, file, _ in self.stops)
+
+
+def copy_with(statement, function, folder):
+    """Copy the project into `folder`, and put `statement` on the first line of a rule or test."""
+    for part in ("raft_threads", "tests/cluster", "tests/helpers"):
+        shutil.copytree(ROOT / part, folder / part)
+    for file in ("setup.cfg", ".pdbrc", "run_demo.py", "tests/conftest.py"):
+        shutil.copy(ROOT / file, folder / file)
+    for file in [folder / "raft_threads" / "election.py", *folder.glob("tests/cluster/test_*.py")]:
+        source = file.read_text(encoding="utf-8")
+        edited = re.sub(rf'(def {function}\(.*?""".*?"""\n)', rf"\1    {statement}\n", source, flags=re.DOTALL)
+        if edited != source:
+            file.write_text(edited, encoding="utf-8")

@@ -3,13 +3,11 @@
 import os
 import random
 import re
-import shutil
 import sys
 
 import pytest
-from processes import ROOT
 from terminals import Terminal
-from walks import BY_HAND, ELECTION, RAFT, SIMULATED, TRACE, Walk
+from walks import BY_HAND, ELECTION, RAFT, SIMULATED, TRACE, Walk, copy_with
 
 AN_ELECTION = f"{BY_HAND}::test_an_election"
 A_WRITE = f"{BY_HAND}::test_a_write"
@@ -21,19 +19,6 @@ CTRL_D = b"\x04"
 
 def name_of(test):
     return re.search(r"::(\w+)", test)[1]
-
-
-def copy_with(statement, function, folder):
-    """Copy the project into `folder`, and put `statement` on the first line of a rule or test."""
-    for part in ("raft_threads", "tests/cluster", "tests/helpers"):
-        shutil.copytree(ROOT / part, folder / part)
-    for file in ("setup.cfg", ".pdbrc", "tests/conftest.py"):
-        shutil.copy(ROOT / file, folder / file)
-    for file in [folder / "raft_threads" / "election.py", *folder.glob("tests/cluster/test_*.py")]:
-        source = file.read_text(encoding="utf-8")
-        edited = re.sub(rf'(def {function}\(.*?""".*?"""\n)', rf"\1    {statement}\n", source, flags=re.DOTALL)
-        if edited != source:
-            file.write_text(edited, encoding="utf-8")
 
 
 # The ways in
