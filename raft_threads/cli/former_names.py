@@ -324,7 +324,8 @@ _DONE = b'{"ok":true}'
 def __getattr__(name: str) -> Any:
     """Make `Participant`, the former base class of `State`, only for a program that asks for it."""
     if name != "Participant":
-        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        # Ordinary imports cause this error and that of `names_of`, so `@IgnoreException` tells VS Code not to stop.
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")  # @IgnoreException
     from abc import ABC
     from dataclasses import InitVar, make_dataclass
 
@@ -445,7 +446,7 @@ def names_of(former: str) -> Callable[[str], Any]:
         if successor is None and name[:1].isupper():  # other names may be those of modules
             successor = FORMER_CONTENTS.get(f"{former}.*")
         if successor is None:
-            raise AttributeError(f"module 'raft_threads.{former}' has no attribute {name!r}")
+            raise AttributeError(f"module 'raft_threads.{former}' has no attribute {name!r}")  # @IgnoreException
         return _resolve(successor.replace("*", name))
 
     return __getattr__

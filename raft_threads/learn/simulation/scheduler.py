@@ -43,7 +43,10 @@ Callback = Callable[[], None]
 
 
 class Killed(BaseException):
-    """This thread's server has crashed, so the thread unwinds. Not an Exception, so that no handler catches it."""
+    """This thread's server has crashed, so the thread unwinds. Not an Exception, so that no handler catches it.
+
+    It is not a mistake, so `@IgnoreException` tells VS Code's debugger not to stop where it is raised.
+    """
 
 
 class Group:
@@ -182,7 +185,7 @@ class Scheduler:
         self._unwind([task for task in group.tasks if task is not me])
         if me.group is group:
             me.doomed = True
-            raise Killed
+            raise Killed  # @IgnoreException
 
     def _unwind(self, tasks: Sequence[Task]) -> None:
         """Pass the baton to each thread until it has ended."""
@@ -202,7 +205,7 @@ class Scheduler:
         refuse_to_wait_at_a_prompt(why)
         me = self.current
         if me.doomed:
-            raise Killed
+            raise Killed  # @IgnoreException
         me.why = why
         me.parked = True
         me.woken = False
@@ -247,7 +250,7 @@ class Scheduler:
         """
         me = self.current
         if me.doomed:
-            raise Killed
+            raise Killed  # @IgnoreException
         if a_debugger_is_evaluating():
             return
         self.steps += 1
@@ -293,7 +296,7 @@ class Scheduler:
             self._tell_where_it_happened(failure)
             raise failure
         if me.doomed:
-            raise Killed
+            raise Killed  # @IgnoreException
 
     def _give_baton_to(self, task: Task) -> None:
         self._breakpoints.hand_on()
@@ -399,7 +402,7 @@ class Scheduler:
             raise error
         self._note_failure(error)
         self.current.doomed = True  # as after a crash: on its way out, it must not report a failure of its server
-        raise Killed
+        raise Killed  # @IgnoreException
 
     def _note_failure(self, error: BaseException) -> None:
         """Keep the first failure. Later ones are only its consequences."""

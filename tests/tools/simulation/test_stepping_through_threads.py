@@ -1,14 +1,18 @@
-"""`s` in pdb goes on in the thread that runs next, and stops only in Raft. VS Code steps through an RPC."""
+"""`s` in pdb goes on in the thread that runs next, and stops only in Raft. VS Code steps, and stops at a slip."""
 
 import sys
+from importlib.util import find_spec
 from itertools import groupby
 
 import pytest
+from debug_adapter import Session
 from processes import ROOT
 from terminals import Terminal
-from walks import BY_HAND, ELECTION, RAFT, TRACE, Walk
+from walks import BY_HAND, ELECTION, RAFT, TRACE, Walk, copy_with
 
 from raft_threads.learn.simulation.worth_a_stop import _TAKE_THE_LOCK, OWN_WORK, SLEEP_AND_WAKE
+
+NEEDS_DEBUGPY = pytest.mark.skipif(not find_spec("debugpy"), reason="debugpy is not installed; `.ci/run` has it")
 
 
 @pytest.mark.parametrize("test", [ELECTION, f"{BY_HAND}::test_an_election"], ids=["simulated", "turn by turn"])
@@ -116,10 +120,8 @@ def test_s_follows_the_threads_of_a_figure_and_of_the_demo(story, file):
 
 
 @pytest.mark.repeats
+@NEEDS_DEBUGPY
 def test_step_into_of_vs_code_leads_through_a_whole_rpc():
-    pytest.importorskip("debugpy", reason="debugpy is not installed; `.ci/run` has it")
-    from debug_adapter import Session
-
     with Session("Tests: turn by turn") as session:
         stack, files = session.run_to(ROOT / BY_HAND, 'cluster.turn("n1/peer-n2")'), set()
         while stack[0][1] != "grants_vote":
@@ -130,6 +132,32 @@ def test_step_into_of_vs_code_leads_through_a_whole_rpc():
         "test_an_election turn work call handle _answer call_rule handle_request_vote grants_vote"
     )
     assert files == {"by_hand", "peer_thread", "handlers", "election"}
+
+
+@pytest.mark.repeats
+@NEEDS_DEBUGPY
+@pytest.mark.parametrize(
+    "entry, arguments",
+    [
+        ("Tests: turn by turn", [f"{BY_HAND}::test_an_election"]),
+        ("Simulator: the current test file", [ELECTION]),
+        ("Demo: a scenario", ["figure-4"]),
+    ],
+    ids=["turn by turn", "simulated", "a figure"],
+)
+def test_with_user_uncaught_exceptions_vs_code_stops_first_at_a_slip(entry, arguments, tmp_path):
+    copy_with("state.votedFor", "grants_vote", tmp_path)
+    with Session(entry, tmp_path, args=arguments) as session:
+        file, function, line = session.run_with_boxes("uncaught", "userUnhandled")[0]
+    assert (function, file.read_text("utf-8").splitlines()[line - 1]) == ("grants_vote", "    state.votedFor")
+
+
+@pytest.mark.repeats
+@NEEDS_DEBUGPY
+def test_with_user_uncaught_exceptions_vs_code_does_not_stop_when_a_server_crashes():
+    with Session("Demo: a scenario", args=["figure-8"]) as session:
+        assert session.run_with_boxes("uncaught", "userUnhandled") == []
+    assert session.exit_code == 0
 
 
 def test_the_functions_in_which_s_stops_exist():
