@@ -16,7 +16,9 @@ LOSSES = sorted({rule.loses for rule in RULES.values() if rule.loses})
 
 def rules_of(section: str) -> list[Rule]:
     """Return the rules of `section` that there is a question about; of all sections, if it is empty."""
-    return [rule for rule in RULES.values() if rule.loses and f", {section}" in f", {rule.read}"]
+    group = section.replace("§", "S")  # some rules cite only a figure, but their id names the section
+    with_a_loss = [rule for rule in RULES.values() if rule.loses]
+    return [rule for rule in with_a_loss if rule.group == group or f", {section}" in f", {rule.read}"]
 
 
 def what_is_lost(dice: random.Random, section: str = "", asked: Collection[str] = ()) -> Question:

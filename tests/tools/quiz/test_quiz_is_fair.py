@@ -3,6 +3,7 @@
 import io
 import re
 import sys
+from itertools import islice
 
 import pytest
 from terminals import Terminal
@@ -58,6 +59,13 @@ def rules_asked(say, monkeypatch, *options):
 def test_by_default_no_question_comes_twice(topics, say, monkeypatch):
     asked = rules_asked(say, monkeypatch, *(f"--topic={topic}" for topic in topics.split()))
     assert 3 <= len(asked) == len(set(asked))
+
+
+@pytest.mark.parametrize("topic, group", [("joint", "S6"), ("snapshot", "S7"), ("session", "S8")])
+def test_a_topic_asks_about_each_rule_of_its_section_that_has_a_loss(topic, group):
+    questions = islice(asking.questions_for(1, [topic]), asking.count_questions([topic], len(RULES)))
+    asked = {rule for _, question in questions for rule in question.rules}
+    assert {rule.id for rule in RULES.values() if rule.loses and rule.group == group} - asked == set()
 
 
 def test_more_questions_than_there_are_can_be_asked_for(say, monkeypatch):
