@@ -50,9 +50,10 @@ def must_catch_up(cluster: DirectedCluster, server: str, leader: str, seconds: f
 
 @schedule(LIVENESS, options=Options(max_chunk_bytes=10))
 def a_deposed_leader_goes_on_sending(cluster: DirectedCluster) -> str:
-    """n2 is elected, but the old leader n1 does not hear of it. Both send n3 a snapshot, in many chunks.
+    """n2 is elected, but no message reaches the old leader n1, so no reply deposes it.
 
-    n3 keeps one partial snapshot at a time, and never mixes the chunks of two.
+    Both leaders send n3 a snapshot, in many chunks. n3 keeps one partial snapshot at a time, and never mixes the chunks
+    of two.
     """
     leave_n3_behind(cluster, "x" * 1200)
     cluster.reach("n2", last_applied=2)
@@ -185,7 +186,7 @@ def abandon_nothing(state: State) -> bool:
     schedule=a_transfer_ends_midway,
 )
 def keep_the_partial_one(state: State, request: InstallSnapshot) -> bool:
-    """A follower keeps a partial snapshot until the rest of it arrives."""
+    """A follower keeps a partial snapshot until the rest arrives, and rejects the chunks of any other snapshot."""
     return request.offset == 0 and state.incoming is None
 
 
@@ -234,7 +235,10 @@ def keep_no_entry(state: State, metadata: SnapshotMetadata) -> bool:
 
 @schedule(LOG_MATCHING, servers=FIVE)
 def entries_are_left_over(cluster: DirectedCluster) -> str:
-    """n1 and n2 have entries 2 and 3 of term 1. n3 commits an entry 2 of term 2, and sends n1 a snapshot up to it."""
+    """There are five servers. n1 and n2 have entries 2 and 3 of term 1.
+
+    n3 commits an entry 2 of term 2, and sends n1 a snapshot up to it.
+    """
     cluster.begin("n1")
     cluster.connect_only("n1", "n2")
     cluster.propose(b"lost", via="n1")
@@ -305,7 +309,7 @@ def keep_the_state_machine(self: Sessions, records: Iterable[bytes]) -> None:
     schedule=n3_needs_the_snapshot,
 )
 def send_the_last_chunk_first(self: SnapshotTransfer) -> Chunk:
-    """A leader begins with the last chunk."""
+    """A leader always begins with the last chunk, and followers reject a chunk that would leave a gap."""
     if self._reader is None:
         self._reader = self._storage.open_snapshot()
     offset = max(0, self._reader.size_bytes - self._max_chunk_bytes)

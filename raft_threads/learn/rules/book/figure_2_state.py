@@ -205,6 +205,6 @@ def a_new_leader_is_cut_off_at_once(cluster: DirectedCluster) -> str:
     schedule=a_new_leader_is_cut_off_at_once,
 )
 def treat_guesses_as_knowledge(state: State) -> None:
-    """A new leader sets match_index to the end of its own log for every server."""
+    """A new leader sets match_index for every server to the end of its own log, which includes its no-op entry."""
     _become_leader(state)
     state.match_index.update({peer: state.log.last_index for peer in state.peers})

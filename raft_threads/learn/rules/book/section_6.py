@@ -38,9 +38,10 @@ def hold_replies(cluster: DirectedCluster, follower: str, leader: str, entry: in
 
 @schedule(ELECTION_SAFETY, servers=FIVE, bootstrap=THREE)
 def two_majorities(cluster: DirectedCluster) -> str:
-    """Fig. 10: n4 and n5 are added to n1, n2 and n3. n1 and n2 don't know that yet.
+    """Fig. 10: n4 and n5 are added to n1, n2 and n3. n3 leads, and only n4 and n5 get the change.
 
-    The two are partitioned off, and n1 and n4 start elections in the same term.
+    Their replies don't arrive, so the change is not committed. n1 and n2 are partitioned off, and n1 and n4 start
+    elections in the same term.
     """
     cluster.begin("n3")
     cluster.hold("n3", "n1", "n2", entry=2)
@@ -158,7 +159,7 @@ def restart_two_of_five(cluster: DirectedCluster) -> str:
 def two_old_servers_restart(cluster: DirectedCluster) -> str:
     """n4 and n5 have been added to n1, n2 and n3. n1 and n2 restart, partitioned off from the others.
 
-    n3, n4 and n5 commit an entry. Then n1 starts an election.
+    n3 leads term 1 throughout, and commits an entry in that term with n4 and n5. Then n1 starts an election.
     """
     cluster.begin("n3")
     cluster.change_members(*FIVE)
@@ -330,7 +331,10 @@ def count_the_leader(state: State) -> int:
 
 @schedule(LIVENESS, servers=FIVE[:4], timing=PAPER)
 def a_server_does_not_know_that_it_was_removed(cluster: DirectedCluster) -> str:
-    """A server is removed while it is partitioned off. After that it gets no heartbeats, so it starts elections."""
+    """A server is removed while it is partitioned off. Then the partition heals.
+
+    The removed server gets no heartbeats, so it starts elections.
+    """
     leader = cluster.wait_for_leader()
     removed = next(server for server in cluster.servers if server != leader)
     cluster.isolate(removed)

@@ -115,7 +115,7 @@ def use_the_current_term(state: State) -> SnapshotMetadata:
 def two_old_servers_restart_from_snapshots(cluster: DirectedCluster) -> str:
     """n4 and n5 have been added to n1, n2 and n3. n1 and n2 take snapshots, and restart in a partition of their own.
 
-    n3, n4 and n5 commit an entry. Then n1 starts an election.
+    n3 leads term 1 throughout, and commits an entry in that term with n4 and n5. Then n1 starts an election.
     """
     cluster.begin("n3")
     cluster.change_members(*FIVE)

@@ -214,7 +214,7 @@ def no_client_writes(cluster: DirectedCluster) -> str:
     schedule=no_client_writes,
 )
 def append_nothing(state: State) -> None:
-    """A leader starts its term without an entry."""
+    """A leader starts its term without an entry, but still answers no read until it has committed one of that term."""
 
 
 @schedule(LINEARIZABILITY)
