@@ -196,7 +196,7 @@ def test_a_leader_backs_up_to_its_snapshot_and_past_it_if_the_follower_is_that_f
 @pytest.mark.rule("S7.6")
 @pytest.mark.parametrize("more, is_due", [(0, True), (1, False)])
 def test_a_snapshot_is_due_when_the_log_reaches_a_fixed_size_in_bytes(more, is_due):
-    """S7.6: A snapshot is due when the log reaches a fixed size in bytes, and not one byte earlier."""
+    """S7.6: A log that has grown to the set number of bytes calls for a snapshot. With one byte less, it does not."""
     n1 = server(1, 1, 1, commit_index=3, last_applied=3)
     threshold = n1.log.size_bytes + more
 

@@ -32,8 +32,8 @@ def who_can_win(dice: random.Random) -> Question:
         ],
         Choice(SERVERS, winners, several=True),
         [
-            "A server denies its vote if its own log is more up-to-date than the candidate's. It compares the last "
-            "entries: the later term wins, and if the terms are equal, the higher index wins.",
+            "Each voter compares its last entry with the candidate's: first by term, and then by index if the terms "
+            "are equal. If the voter is ahead, its log is more up-to-date, so the candidate doesn't get that vote.",
             [
                 f"{each.id}: last entry {last_entry(each.log)}; votes from {' '.join(votes[each.id])}"
                 for each in states.values()

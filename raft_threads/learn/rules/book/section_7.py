@@ -209,7 +209,7 @@ def disks_are_small(cluster: DirectedCluster) -> str:
 @Rule(
     "S7.6",
     "§7",
-    "Take a snapshot when the log reaches a fixed size in bytes.",
+    "Compact the log with a snapshot once its size has grown to a set number of bytes.",
     why="Snapshots that are too frequent waste disk bandwidth. If they are too rare, the log fills the disk.",
     function="raft_threads.compaction.snapshot_is_due",
     schedule=disks_are_small,
