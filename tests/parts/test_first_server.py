@@ -23,7 +23,7 @@ from processes import ROOT, environment
 from raw_sockets import PATIENCE, free_addresses
 
 from raft_threads import first_server, replication
-from raft_threads.learn.clusters.first_cluster import FirstCluster, answer, demo, serve
+from raft_threads.learn.clusters.first_cluster import _IN_THE_DEMO, FirstCluster, answer, demo, serve
 from raft_threads.learn.your_raft.read_printed_lines import Reader
 from raft_threads.learn.your_raft.verdicts import verdicts
 from raft_threads.log import LogEntry
@@ -113,6 +113,25 @@ def test_a_port_in_use_is_said_in_one_line(tmp_path: Path, monkeypatch: pytest.M
         with pytest.raises(SystemExit, match=r"^n1 needs port \d+, which must be free: "):
             serve(first_server.Server, "n1", first_server.PORTS)
     assert os.listdir() == []
+
+
+def serve_without_input(folder: Path, **more_environment: str) -> subprocess.CompletedProcess[str]:
+    """Run n2 as `&` in a script does. It is alone, so that it sends nothing to the usual ports."""
+    code = "from raft_threads.first_server import PORTS, Server; PORTS.clear(); PORTS['n2'] = 0\n"
+    code += "from raft_threads.learn.clusters.first_cluster import main; main(Server, PORTS)"
+    how: Any = {"cwd": folder, "env": {**os.environ, **more_environment}, "timeout": PATIENCE}
+    return subprocess.run([sys.executable, "-c", code, "n2"], input="", capture_output=True, text=True, **how)
+
+
+def test_a_server_without_input_says_why_it_stops(tmp_path: Path) -> None:
+    ended = serve_without_input(tmp_path)
+    assert (ended.returncode, ended.stdout) == (0, "n2 listens on port 0, and writes to the file n2.raft.\n")
+    assert re.fullmatch(r"n2 stops, because its input has ended\. .*terminal.*\n", ended.stderr)
+
+
+def test_a_server_of_the_demo_stops_without_a_word_when_the_demo_is_gone(tmp_path: Path) -> None:
+    ended = serve_without_input(tmp_path, **_IN_THE_DEMO)
+    assert (ended.returncode, ended.stderr) == (0, "")
 
 
 def test_a_leader_without_followers_shows_its_uncommitted_entry(tmp_path: Path) -> None:

@@ -40,7 +40,8 @@ def main(server_class: Any, ports: Mapping[str, int]) -> None:
 
 def serve(server_class: Any, name: str, ports: Mapping[str, int]) -> None:
     """Run one server until its input ends."""
-    answers = _keep_output_for_answers() if _IN_THE_DEMO.items() <= os.environ.items() else sys.stdout
+    is_in_the_demo = _IN_THE_DEMO.items() <= os.environ.items()
+    answers = _keep_output_for_answers() if is_in_the_demo else sys.stdout
     try:
         server = server_class(name)
     except OSError as error:
@@ -55,6 +56,8 @@ def serve(server_class: Any, name: str, ports: Mapping[str, int]) -> None:
     Thread(target=answer, args=[server, lines, answers], daemon=True).start()
     # Not in the main thread: if Ctrl-C came just as that began to read, Python would notice it only after Enter.
     in_another_thread(lambda: _read_input(lines))
+    if not is_in_the_demo:
+        print(f"{name} stops, because its input has ended. Each server needs a terminal of its own.", file=sys.stderr)
 
 
 def _read_input(lines: SimpleQueue[str]) -> None:
