@@ -115,18 +115,26 @@ def test_a_port_in_use_is_said_in_one_line(tmp_path: Path, monkeypatch: pytest.M
     assert os.listdir() == []
 
 
-def serve_without_input(folder: Path, **more_environment: str) -> subprocess.CompletedProcess[str]:
+def serve_without_input(folder: Path, stderr: Any = subprocess.PIPE, **more: str) -> subprocess.CompletedProcess[str]:
     """Run n2 as `&` in a script does. It is alone, so that it sends nothing to the usual ports."""
     code = "from raft_threads.first_server import PORTS, Server; PORTS.clear(); PORTS['n2'] = 0\n"
     code += "from raft_threads.learn.clusters.first_cluster import main; main(Server, PORTS)"
-    how: Any = {"cwd": folder, "env": {**os.environ, **more_environment}, "timeout": PATIENCE}
-    return subprocess.run([sys.executable, "-c", code, "n2"], input="", capture_output=True, text=True, **how)
+    how: Any = {"cwd": folder, "env": {**os.environ, **more}, "stdout": subprocess.PIPE, "stderr": stderr}
+    return subprocess.run([sys.executable, "-c", code, "n2"], input="", text=True, timeout=PATIENCE, **how)
 
 
 def test_a_server_without_input_says_why_it_stops(tmp_path: Path) -> None:
     ended = serve_without_input(tmp_path)
     assert (ended.returncode, ended.stdout) == (0, "n2 listens on port 0, and writes to the file n2.raft.\n")
     assert re.fullmatch(r"n2 stops, because its input has ended\. .*terminal.*\n", ended.stderr)
+
+
+def test_a_server_exits_with_0_even_if_no_program_reads_why_it_stops(tmp_path: Path) -> None:
+    """As after `2>&1 | grep -q listens`."""
+    reading, writing = os.pipe()
+    os.close(reading)
+    with open(writing, "wb") as without_a_reader:
+        assert serve_without_input(tmp_path, without_a_reader, PYTHONUNBUFFERED="").returncode == 0
 
 
 def test_a_server_of_the_demo_stops_without_a_word_when_the_demo_is_gone(tmp_path: Path) -> None:

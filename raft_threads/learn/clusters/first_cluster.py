@@ -7,6 +7,7 @@ import os
 import sys
 import time
 from collections.abc import Mapping
+from contextlib import suppress
 from queue import SimpleQueue
 from subprocess import PIPE, Popen
 from tempfile import TemporaryDirectory
@@ -57,7 +58,15 @@ def serve(server_class: Any, name: str, ports: Mapping[str, int]) -> None:
     # Not in the main thread: if Ctrl-C came just as that began to read, Python would notice it only after Enter.
     in_another_thread(lambda: _read_input(lines))
     if not is_in_the_demo:
-        print(f"{name} stops, because its input has ended. Each server needs a terminal of its own.", file=sys.stderr)
+        _say_why_it_stops(name)
+
+
+def _say_why_it_stops(name: str) -> None:
+    if sys.__stderr__ is None:  # after `2>&-`, descriptor 2 belongs to a socket or a file of the server
+        return
+    # Not `print`: if the reader has closed the pipe, Python would fail to flush the line at exit, and not exit with 0.
+    with suppress(OSError):
+        os.write(2, f"{name} stops, because its input has ended. Each server needs a terminal of its own.\n".encode())
 
 
 def _read_input(lines: SimpleQueue[str]) -> None:
