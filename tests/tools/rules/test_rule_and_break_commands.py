@@ -118,6 +118,7 @@ def test_without_an_id_all_rules_are_listed_and_a_wrong_one_is_answered_with_tho
         ("F2.Leaders.3", ["F2.Leaders.3"]),
         ("timeout elapses", ["F2.Candidates.4"]),
         ("matches_previous_entry", ["F2.AppendEntries.2"]),
+        ("fixed size", ["S7.6"]),
     ],
 )
 def test_rules_are_found_by_the_beginning_of_their_ids_by_words_and_by_their_function(

@@ -209,7 +209,7 @@ def disks_are_small(cluster: DirectedCluster) -> str:
 @Rule(
     "S7.6",
     "§7",
-    "Compact the log with a snapshot once its size has grown to a set number of bytes.",
+    "Track the log's size in bytes. When it reaches a fixed limit, take a snapshot.",
     why="Snapshots that are too frequent waste disk bandwidth. If they are too rare, the log fills the disk.",
     function="raft_threads.compaction.snapshot_is_due",
     schedule=disks_are_small,
