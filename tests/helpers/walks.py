@@ -53,12 +53,17 @@ class Walk:
         return all(re.fullmatch(files, file) for _, file, _ in self.stops)
 
 
-def copy_with(statement, function, folder):
-    """Copy the project into `folder`, and put `statement` on the first line of a rule or test."""
+def copy_project(folder):
+    """Copy all that the demo and tests/cluster need, but no bytecode: other tests may just be writing it."""
     for part in ("raft_threads", "tests/cluster", "tests/helpers"):
-        shutil.copytree(ROOT / part, folder / part)
+        shutil.copytree(ROOT / part, folder / part, ignore=shutil.ignore_patterns("__pycache__"))
     for file in ("setup.cfg", ".pdbrc", "run_demo.py", "tests/conftest.py"):
         shutil.copy(ROOT / file, folder / file)
+
+
+def copy_with(statement, function, folder):
+    """Copy the project into `folder`, and put `statement` on the first line of a rule or test."""
+    copy_project(folder)
     for file in [folder / "raft_threads" / "election.py", *folder.glob("tests/cluster/test_*.py")]:
         source = file.read_text(encoding="utf-8")
         edited = re.sub(rf'(def {function}\(.*?""".*?"""\n)', rf"\1    {statement}\n", source, flags=re.DOTALL)

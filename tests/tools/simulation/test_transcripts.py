@@ -8,7 +8,7 @@ import sys
 import pytest
 from processes import ROOT
 from transcript_files import MOST_LINES, REWRITE
-from walks import BY_HAND
+from walks import BY_HAND, copy_project
 
 from raft_threads.learn.exercises.exercise import all_exercises
 from raft_threads.learn.exercises.rule_or_module import run_tests
@@ -25,10 +25,7 @@ NO_HINT = (
 @pytest.fixture
 def project(tmp_path):
     """Return a copy of all that the turn-by-turn tests need."""
-    for part in ("raft_threads", "tests/cluster", "tests/helpers"):
-        shutil.copytree(ROOT / part, tmp_path / part, ignore=shutil.ignore_patterns("__pycache__"))
-    for file in ("setup.cfg", "tests/conftest.py"):
-        shutil.copy(ROOT / file, tmp_path / file)
+    copy_project(tmp_path)
     return tmp_path
 
 
