@@ -446,7 +446,11 @@ def names_of(former: str) -> Callable[[str], Any]:
         if successor is None and name[:1].isupper():  # other names may be those of modules
             successor = FORMER_CONTENTS.get(f"{former}.*")
         if successor is None:
-            raise AttributeError(f"module 'raft_threads.{former}' has no attribute {name!r}")  # @IgnoreException
+            message = f"module 'raft_threads.{former}' has no attribute {name!r}"
+            # VS Code ignores a tagged error in every frame, so tag only what `import` asks for, and not a typo.
+            if name.startswith("_") or sys._getframe(1).f_code.co_name == "_handle_fromlist":
+                raise AttributeError(message)  # @IgnoreException
+            raise AttributeError(message)
         return _resolve(successor.replace("*", name))
 
     return __getattr__

@@ -64,7 +64,8 @@ def copy_project(folder):
 def copy_with(statement, function, folder):
     """Copy the project into `folder`, and put `statement` on the first line of a rule or test."""
     copy_project(folder)
-    for file in [folder / "raft_threads" / "election.py", *folder.glob("tests/cluster/test_*.py")]:
+    rules = [folder / "raft_threads" / name for name in ("election.py", "replication.py")]
+    for file in [*rules, *folder.glob("tests/cluster/test_*.py")]:
         source = file.read_text(encoding="utf-8")
         edited = re.sub(rf'(def {function}\(.*?""".*?"""\n)', rf"\1    {statement}\n", source, flags=re.DOTALL)
         if edited != source:
