@@ -22,8 +22,11 @@ from raft_threads.server.events.events import VoteGranted
     [
         ("F2.State.2", {"Persistence", "Election Safety"}),
         ("F2.State.3", {"Persistence", "Leader Completeness"}),
+        ("F2.State.7", {"Leader Completeness", "State Machine Safety"}),
         ("F2.AppendEntries.1", {"Persistence", "Leader Completeness"}),
         ("F2.AppendEntries.4", {"Persistence", "Leader Completeness"}),
+        ("S6.8", {"Leader Completeness", "State Machine Safety"}),
+        ("S6.11", {"Leader Completeness", "State Machine Safety"}),
         ("S7.1", {"Persistence", "Linearizability"}),
         ("S7.7", {"Linearizability"}),
     ],

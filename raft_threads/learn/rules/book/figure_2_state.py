@@ -203,6 +203,7 @@ def a_new_leader_is_cut_off_at_once(cluster: DirectedCluster) -> str:
     "followers have confirmed, never a guess.",
     function="raft_threads.election.become_leader",
     schedule=a_new_leader_is_cut_off_at_once,
+    also_loses={STATE_MACHINE_SAFETY: "n2 then applies its own entry 1, although n1 has applied another one"},
 )
 def treat_guesses_as_knowledge(state: State) -> None:
     """A new leader sets match_index for every server to the end of its own log, which includes its no-op entry."""

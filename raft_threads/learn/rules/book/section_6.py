@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from raft_threads import election, replication
 from raft_threads.configuration import Configuration
-from raft_threads.learn.checks.properties import ELECTION_SAFETY, LEADER_COMPLETENESS, LIVENESS
+from raft_threads.learn.checks.properties import ELECTION_SAFETY, LEADER_COMPLETENESS, LIVENESS, STATE_MACHINE_SAFETY
 from raft_threads.learn.rules.book import schedule
 from raft_threads.learn.rules.rule import Rule
 from raft_threads.learn.rules.server_names import FIVE, THREE
@@ -239,6 +239,7 @@ def a_new_server_stores_an_entry(cluster: DirectedCluster) -> str:
     "only with their help.",
     function="raft_threads.replication.index_stored_on_majority",
     schedule=a_new_server_stores_an_entry,
+    also_loses={STATE_MACHINE_SAFETY: "n2 then applies its own entry 2, although n1 has applied another one"},
 )
 def count_new_servers(state: State) -> int:
     """The leader counts new servers toward the majority of C_old while they catch up."""
@@ -320,6 +321,7 @@ def a_removed_leader_commits(cluster: DirectedCluster) -> str:
     function="raft_threads.configuration.Configuration.reached_by_majority",
     replaces="raft_threads.replication.index_stored_on_majority",
     schedule=a_removed_leader_commits,
+    also_loses={STATE_MACHINE_SAFETY: "n3 then applies its own entry 4, although n1 has applied another one"},
 )
 def count_the_leader(state: State) -> int:
     """A leader counts itself, even if it is not in the configuration."""
