@@ -197,7 +197,7 @@ def a_candidate_in_a_term_that_has_a_leader(cluster: DirectedCluster) -> str:
     schedule=a_candidate_in_a_term_that_has_a_leader,
 )
 def keep_the_term(state: State, told_to_stand: bool = False) -> None:
-    """A candidate starts an election in its current term."""
+    """A candidate starts an election in its current term, and votes for itself even if it has voted already."""
     term = max(1, state.current_term)  # in term 0 there are no elections
     _begin_election(state, told_to_stand)
     state.current_term = term
