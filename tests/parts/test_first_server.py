@@ -21,6 +21,7 @@ import watched_first_server
 from drawing import entries_of, terms_of
 from processes import ROOT, environment
 from raw_sockets import PATIENCE, free_addresses
+from terminals import Terminal
 
 from raft_threads import first_server, replication
 from raft_threads.learn.clusters.first_cluster import _IN_THE_DEMO, FirstCluster, answer, demo, serve
@@ -115,18 +116,31 @@ def test_a_port_in_use_is_said_in_one_line(tmp_path: Path, monkeypatch: pytest.M
     assert os.listdir() == []
 
 
-def serve_without_input(folder: Path, stderr: Any = subprocess.PIPE, **more: str) -> subprocess.CompletedProcess[str]:
-    """Run n2 as `&` in a script does. It is alone, so that it sends nothing to the usual ports."""
+def command_for_n2() -> list[str]:
+    """Return a command that runs n2 alone, so that it sends nothing to the usual ports."""
     code = "from raft_threads.first_server import PORTS, Server; PORTS.clear(); PORTS['n2'] = 0\n"
     code += "from raft_threads.learn.clusters.first_cluster import main; main(Server, PORTS)"
+    return [sys.executable, "-c", code, "n2"]
+
+
+def serve_without_input(folder: Path, stderr: Any = subprocess.PIPE, **more: str) -> subprocess.CompletedProcess[str]:
+    """Run n2 as `&` in a script does."""
     how: Any = {"cwd": folder, "env": {**os.environ, **more}, "stdout": subprocess.PIPE, "stderr": stderr}
-    return subprocess.run([sys.executable, "-c", code, "n2"], input="", text=True, timeout=PATIENCE, **how)
+    return subprocess.run(command_for_n2(), input="", text=True, timeout=PATIENCE, **how)
 
 
 def test_a_server_without_input_says_why_it_stops(tmp_path: Path) -> None:
     ended = serve_without_input(tmp_path)
     assert (ended.returncode, ended.stdout) == (0, "n2 listens on port 0, and writes to the file n2.raft.\n")
     assert re.fullmatch(r"n2 stops, because its input has ended\. .*terminal.*\n", ended.stderr)
+
+
+def test_a_server_in_a_terminal_stops_without_a_word_after_ctrl_d(tmp_path: Path) -> None:
+    with Terminal(command_for_n2(), tmp_path) as terminal:
+        terminal.read_until("shows the log instead.")
+        os.write(terminal.fileno(), b"\x04")
+        assert terminal.end() == 0
+    assert "needs a terminal" not in terminal.text
 
 
 def test_a_server_exits_with_0_even_if_no_program_reads_why_it_stops(tmp_path: Path) -> None:

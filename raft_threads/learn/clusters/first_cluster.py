@@ -51,13 +51,14 @@ def serve(server_class: Any, name: str, ports: Mapping[str, int]) -> None:
     except (ValueError, TypeError, LookupError) as error:
         sys.exit(f"{name}.raft is damaged: {error}. For a new cluster, start all servers in an empty folder.")
     print(f"{name} listens on port {ports[name]}, and writes to the file {name}.raft.", file=answers, flush=True)
-    if sys.stdin.isatty():
+    has_a_terminal = sys.stdin.isatty()  # ask now: a terminal that was closed no longer counts as one
+    if has_a_terminal:
         print("Each line that you type is a command to replicate. `log` shows the log instead.")
     lines: SimpleQueue[str] = SimpleQueue()
     Thread(target=answer, args=[server, lines, answers], daemon=True).start()
     # Not in the main thread: if Ctrl-C came just as that began to read, Python would notice it only after Enter.
     in_another_thread(lambda: _read_input(lines))
-    if not is_in_the_demo:
+    if not is_in_the_demo and not has_a_terminal:
         _say_why_it_stops(name)
 
 
