@@ -324,7 +324,7 @@ _DONE = b'{"ok":true}'
 def __getattr__(name: str) -> Any:
     """Make `Participant`, the former base class of `State`, only for a program that asks for it."""
     if name != "Participant":
-        # Ordinary imports cause this error and that of `names_of`, so `@IgnoreException` tells VS Code not to stop.
+        # Ordinary imports cause this error, so `@IgnoreException` tells VS Code not to stop.
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")  # @IgnoreException
     from abc import ABC
     from dataclasses import InitVar, make_dataclass
@@ -448,6 +448,7 @@ def names_of(former: str) -> Callable[[str], Any]:
         if successor is None:
             message = f"module 'raft_threads.{former}' has no attribute {name!r}"
             # VS Code ignores a tagged error in every frame, so tag only what `import` asks for, and not a typo.
+            # It asks for names like `__path__`, and its `_handle_fromlist` asks a package for the modules in it.
             if name.startswith("_") or sys._getframe(1).f_code.co_name == "_handle_fromlist":
                 raise AttributeError(message)  # @IgnoreException
             raise AttributeError(message)
