@@ -16,6 +16,7 @@ from processes import ROOT, environment, send_when_it_waits
 from raw_sockets import PATIENCE
 
 PROMPT = "(Pdb) "
+CTRL_D = b"\x04"
 # What a terminal is told about colours and the cursor.
 _ESCAPES = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]|\r")
 

@@ -21,7 +21,7 @@ import watched_first_server
 from drawing import entries_of, terms_of
 from processes import ROOT, environment
 from raw_sockets import PATIENCE, free_addresses
-from terminals import Terminal
+from terminals import CTRL_D, Terminal
 
 from raft_threads import first_server, replication
 from raft_threads.learn.clusters.first_cluster import _IN_THE_DEMO, FirstCluster, answer, demo, serve
@@ -138,7 +138,7 @@ def test_a_server_without_input_says_why_it_stops(tmp_path: Path) -> None:
 def test_a_server_in_a_terminal_stops_without_a_word_after_ctrl_d(tmp_path: Path) -> None:
     with Terminal(command_for_n2(), tmp_path) as terminal:
         terminal.read_until("shows the log instead.")
-        os.write(terminal.fileno(), b"\x04")
+        os.write(terminal.fileno(), CTRL_D)
         assert terminal.end() == 0
     assert "needs a terminal" not in terminal.text
 

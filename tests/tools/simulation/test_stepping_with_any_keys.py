@@ -6,7 +6,7 @@ import re
 import sys
 
 import pytest
-from terminals import Terminal
+from terminals import CTRL_D, Terminal
 from walks import BY_HAND, ELECTION, RAFT, SIMULATED, TRACE, Walk, copy_with
 
 AN_ELECTION = f"{BY_HAND}::test_an_election"
@@ -14,7 +14,6 @@ A_WRITE = f"{BY_HAND}::test_a_write"
 A_PUT = "tests/cluster/test_section_5_2_elections_on_servers.py::test_a_majority_of_the_full_cluster_is_needed[4-3]"
 BOTH_KINDS = pytest.mark.parametrize("test", [ELECTION, AN_ELECTION], ids=["simulated", "turn by turn"])
 PYTEST = TRACE[:-1]
-CTRL_D = b"\x04"
 
 
 def name_of(test):
