@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import json
 import os
 import random
@@ -16,6 +17,7 @@ from queue import SimpleQueue
 from threading import Event, Lock
 from types import SimpleNamespace
 from typing import Any, cast
+from unittest.mock import Mock
 
 import pytest
 import watched_first_server
@@ -232,6 +234,24 @@ def test_its_file_is_private_and_has_a_durable_name_before_any_thread_starts(tmp
     with first_server.Server("n1") as server, server.file:
         assert steps[:2] == [["n1.raft"], "a thread"]
     assert Path("n1.raft").stat().st_mode & 0o077 == 0
+
+
+@windows_lacks("a way to sync a directory, and the modes of POSIX")
+@pytest.mark.parametrize("failing, other", [("chmod", "fsync"), ("fsync", "chmod")])
+def test_in_a_shared_folder_it_starts_and_does_what_the_disk_allows(tmp_path, monkeypatch, failing, other) -> None:
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setitem(first_server.PORTS, "n1", 0)
+    monkeypatch.setattr(os, failing, Mock(side_effect=OSError(errno.EINVAL, "Invalid argument")))
+    monkeypatch.setattr(os, other, allowed := Mock())
+    monkeypatch.setattr(first_server, "Thread", Mock())
+    with first_server.Server("n1") as server, server.file:
+        assert allowed.call_count == 1
+
+
+@pytest.mark.parametrize("code, blamed", [(errno.EADDRINUSE, "needs port 3501"), (errno.EIO, "can't start: .*why")])
+def test_the_port_is_blamed_only_if_binding_has_failed(code, blamed) -> None:
+    with pytest.raises(SystemExit, match=blamed):
+        serve(Mock(side_effect=OSError(code, "why")), "n1", {"n1": 3501})
 
 
 def test_wherever_a_crash_cuts_off_the_file_the_changes_before_it_are_read() -> None:

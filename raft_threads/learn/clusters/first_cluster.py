@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import inspect
 import os
 import sys
@@ -19,6 +20,7 @@ from raft_threads.server.system.signals import in_another_thread
 
 # What a server of the demo finds in its environment. Its input is our commands, so pdb must not read there.
 _IN_THE_DEMO = {"RAFT_THREADS_FIRST_CLUSTER": "1", "PYTHONBREAKPOINT": "0"}
+_ERRORS_OF_BIND = (errno.EADDRINUSE, errno.EADDRNOTAVAIL, errno.EACCES)
 
 
 def main(server_class: Any, ports: Mapping[str, int]) -> None:
@@ -46,8 +48,11 @@ def serve(server_class: Any, name: str, ports: Mapping[str, int]) -> None:
     try:
         server = server_class(name)
     except OSError as error:
-        what = f"the file {error.filename}" if error.filename else f"port {ports[name]}, which must be free"
-        sys.exit(f"{name} needs {what}: {error.strerror}")
+        if error.filename:
+            sys.exit(f"{name} needs the file {error.filename}: {error.strerror}")
+        if error.errno in _ERRORS_OF_BIND:
+            sys.exit(f"{name} needs port {ports[name]}, which must be free: {error.strerror}")
+        sys.exit(f"{name} can't start: {error}")
     except (ValueError, TypeError, LookupError) as error:
         sys.exit(f"{name}.raft is damaged: {error}. For a new cluster, start all servers in an empty folder.")
     print(f"{name} listens on port {ports[name]}, and writes to the file {name}.raft.", file=answers, flush=True)
