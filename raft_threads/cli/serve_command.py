@@ -35,7 +35,8 @@ def add_serve(commands: Any) -> None:
     parser.add_argument(
         "--allow-anyone",
         action="store_true",
-        help="listen beyond loopback without --key-file, so that anyone who can connect can read and change all data",
+        help="without --key-file, serve other users and machines, so that anyone who can connect can read and change "
+        "all data; and start even if other users can read the files",
     )
     parser.add_argument(
         "--data-dir", required=True, metavar="DIR", help="the directory for this server's term, vote, log and snapshot"

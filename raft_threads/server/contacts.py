@@ -8,24 +8,25 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass
-from typing import Callable
+from typing import Callable, Optional
 
 from raft_threads import extensions
 from raft_threads.server.events.emitter import Emitter
 from raft_threads.server.events.events import PeerLostEntries, PeerReachable, PeerUnreachable
+from raft_threads.server.network.transport import PeerDidNotAnswer
 from raft_threads.state import Role, State
 
 
 @dataclass
 class Contact:
-    """Our contact with one peer. `member_changes.py` makes it when the peer appears, and drops it when it goes."""
+    """Our contact with one peer. It is made when the peer appears, and dropped when it goes (§6)."""
 
     peer: str
     # When either of its two threads last sent a request, and when the peer last answered us as its leader.
     sent_at: float
     answered_at: float
-    # Why our last request got no reply; blank if it got one. And when the peer last came back from such an outage.
-    unreachable: str = ""
+    # Why our last request got no reply; None if it got one. And when the peer last came back from such an outage.
+    unreachable: Optional[PeerDidNotAnswer] = None
     back_at: float = -math.inf
     # Whether it lacks entries that it has acknowledged in this term.
     has_lost_entries: bool = False
@@ -66,15 +67,15 @@ class Contacts:
         """Note that a request got a reply."""
         self.requests_answered += 1
         if contact.unreachable:
-            contact.unreachable, contact.back_at = "", self._now()
+            contact.unreachable, contact.back_at = None, self._now()
             self._emitter.emit(PeerReachable, peer=contact.peer)
 
-    def note_silence(self, contact: Contact, sent_at: float, reason: str) -> None:
+    def note_silence(self, contact: Contact, sent_at: float, error: PeerDidNotAnswer) -> None:
         """Note that a request got no reply, unless it was lost in an outage that is over."""
         if sent_at >= contact.back_at and not contact.is_dropped:
             if not contact.unreachable:
-                self._emitter.emit(PeerUnreachable, peer=contact.peer, reason=reason)
-            contact.unreachable = reason
+                self._emitter.emit(PeerUnreachable, peer=contact.peer, reason=str(error))
+            contact.unreachable = error
 
     def note_lost_entries(self, contact: Contact) -> None:
         """Note that the peer's disk has lost entries."""
@@ -88,7 +89,7 @@ class Contacts:
         """Return when each peer last answered us as its leader."""
         return {peer: contact.answered_at for peer, contact in self.by_peer.items()}
 
-    def unreachable(self) -> dict[str, str]:
+    def unreachable(self) -> dict[str, PeerDidNotAnswer]:
         """Return the peers that did not answer our last request, and why."""
         return {peer: contact.unreachable for peer, contact in self.by_peer.items() if contact.unreachable}
 

@@ -1,8 +1,8 @@
-"""Gives each peer its contact and its two threads, and keeps a change of members going (§6)."""
+"""Follows a change of members (§6): starts the threads for new peers, stops those of former ones, and continues it."""
 
 from __future__ import annotations
 
-from typing import Optional
+from typing import Callable, Optional
 
 from raft_threads import membership
 from raft_threads.configuration import Configuration
@@ -16,8 +16,9 @@ from raft_threads.state import CatchUp, Role
 class MemberChanges:
     """Follows the members of one server. `Monitor.react` calls `follow` after every step, with the lock held."""
 
-    def __init__(self, monitor: Monitor) -> None:
+    def __init__(self, monitor: Monitor, start_peer_threads: Callable[[], None]) -> None:
         self._monitor = monitor
+        self._start_peer_threads = start_peer_threads
         # What they were when `follow` last ran.
         self._configuration: Optional[Configuration] = None
         self._catch_up: Optional[CatchUp] = None
@@ -32,7 +33,7 @@ class MemberChanges:
             learners = () if state.catch_up is None else state.catch_up.learners
             monitor.transport.use_addresses({**state.configuration.addresses, **dict(learners)})
             self._drop_former_peers()
-            self._add_new_peers()
+            self._start_peer_threads()
             self._configuration, self._catch_up = state.configuration, state.catch_up
         if state.role is Role.LEADER and not monitor.waiting.change_needs_check and membership.advance_change(state):
             monitor.react()
@@ -45,11 +46,3 @@ class MemberChanges:
             if isinstance(worker, (PeerThread, HeartbeatThread)) and worker.contact.is_dropped:
                 worker.end()
                 monitor.workers.remove(worker)
-
-    def _add_new_peers(self) -> None:
-        monitor = self._monitor
-        for peer in monitor.state.peers:
-            if peer not in monitor.contacts.by_peer:
-                contact = monitor.contacts.add(peer)
-                monitor.start_thread(PeerThread(monitor, contact))
-                monitor.start_thread(HeartbeatThread(monitor, contact))

@@ -16,7 +16,7 @@ from raw_sockets import PATIENCE, RawClient, line
 
 import raft_threads
 from raft_threads.configuration import Member
-from raft_threads.server.network.rpc_server import RpcServer
+from raft_threads.server.network.connections import Connections
 from raft_threads.server.process import stopping
 
 PACKAGE = str(Path(raft_threads.__file__).parent)
@@ -190,7 +190,7 @@ def has_stopped(server):
 def test_stop_returns_in_the_thread_of_a_connection(tmp_path, monkeypatch):
     """There, a state machine's `check` runs, and the garbage collector may call a `__del__`."""
     with serving(tmp_path) as (server, _):
-        monkeypatch.setattr(RpcServer, "make_known", lambda *arguments, **named: server.stop())
+        monkeypatch.setattr(Connections, "make_known", lambda *arguments, **named: server.stop())
         with RawClient(server.cluster["n1"]) as client:
             client.send(line({"type": "hello", "cluster": "raft"}))
             assert has_stopped(server)

@@ -8,7 +8,6 @@ import shutil
 from pathlib import Path
 
 import pytest
-from drawing import entries_of
 from own_programs import new_server, serving
 from power_failures import disk_with, storage_on
 from processes import run
@@ -63,14 +62,28 @@ def test_a_start_tightens_a_servers_files_and_no_others(tmp_path):
 
 
 @needs_modes
-def test_a_server_that_cannot_tighten_a_file_names_it_and_does_not_start(tmp_path, monkeypatch):
-    def not_permitted(path, mode):
-        raise OSError(errno.EPERM, "Operation not permitted")
-
-    lay_out(tmp_path, entries_of(1))
+def test_a_server_that_allows_anyone_still_makes_its_files_private_where_it_can(tmp_path):
+    new_server(tmp_path).stop()
     (tmp_path / "log").chmod(0o666)
-    monkeypatch.setattr(os, "chmod", not_permitted)
-    assert re.search("from reading `log` .* run the server as the file's owner", refusal(tmp_path))
+    new_server(tmp_path, allow_anyone=True).stop()
+    assert readable_by_others(tmp_path) == []
+
+
+def not_permitted(path, mode):
+    raise OSError(errno.EPERM, "Operation not permitted")
+
+
+@needs_modes
+@pytest.mark.parametrize("chmod", [not_permitted, lambda path, mode: None], ids=["chmod fails", "it does nothing"])
+def test_a_server_whose_file_stays_readable_names_it_and_starts_only_if_it_allows_anyone(tmp_path, monkeypatch, chmod):
+    with serving(tmp_path) as (_, client):
+        client.execute(b"count")
+    (tmp_path / "log").chmod(0o777)
+    monkeypatch.setattr(os, "chmod", chmod)
+    with pytest.raises(StorageError, match="from reading `log` .* as the file's owner on a disk .* --allow-anyone"):
+        new_server(tmp_path)
+    with serving(tmp_path, allow_anyone=True) as (_, client):
+        assert client.execute(b"count") == b"2"
 
 
 # Someone else's files

@@ -12,7 +12,7 @@ from raw_sockets import PATIENCE, RawClient, line
 from raft_threads import OutcomeUnknown
 from raft_threads.messages import AppendEntries
 from raft_threads.server.client import leader_requests
-from raft_threads.server.network import rpc_server
+from raft_threads.server.network import connections
 from raft_threads.server.network.client_messages import Command, Query
 from raft_threads.server.network.wire import encode
 from raft_threads.server.system.runtime import Runtime
@@ -121,7 +121,7 @@ def progress_of(node):
 
 def test_a_server_says_that_it_is_working_only_on_the_request_that_it_has(tmp_path, monkeypatch):
     """Otherwise one client's long request would keep another one from retrying a request that was lost."""
-    monkeypatch.setattr(rpc_server, "SLOW_REQUEST", 0.0)
+    monkeypatch.setattr(connections, "SLOW_REQUEST", 0.0)
     gate, request = Gate(), Query(b"slow", PATIENCE)
     with serving(tmp_path, counter_with(query=lambda self, query: gate.pass_through() or b"")) as (server, client):
         client.execute(b"count")

@@ -14,7 +14,7 @@ from raw_sockets import PATIENCE, free_addresses
 
 from raft_threads import Client, NotExecuted, OutcomeUnknown
 from raft_threads.server.client import leader_requests
-from raft_threads.server.network import connection, dialling, rpc_server
+from raft_threads.server.network import connection, connections, dialling
 from raft_threads.server.network.client_messages import Progress, ProgressRequest
 from raft_threads.server.network.connection import CannotConnect
 from raft_threads.server.system.runtime import Runtime
@@ -40,7 +40,7 @@ def test_a_slow_method_is_waited_for_as_long_as_the_server_says_that_it_works(tm
             finish.set()
         return True
 
-    monkeypatch.setattr(rpc_server, "SLOW_REQUEST", 0.0)
+    monkeypatch.setattr(connections, "SLOW_REQUEST", 0.0)
     with serving(tmp_path, slow) as (server, client):
         client._register(client._deadline())
         monkeypatch.setattr(leader_requests, "_is_working", ask_patiently)
@@ -62,7 +62,7 @@ def test_a_query_of_three_seconds_runs_once_with_the_real_limits(tmp_path):
 
 
 def test_a_server_without_a_slow_request_says_so_and_the_client_sends_a_lost_one_again(short_limits, monkeypatch):
-    monkeypatch.setattr(rpc_server, "SLOW_REQUEST", PATIENCE)
+    monkeypatch.setattr(connections, "SLOW_REQUEST", PATIENCE)
     over = threading.Event()
 
     def swallow(request, carry_out):

@@ -365,7 +365,7 @@ def test_a_renamed_directory_that_is_moved_back_as_advised_has_every_write(tmp_p
         else:
             with pytest.raises((NotExecuted, OutcomeUnknown)):
                 server.node.take_snapshot(PATIENCE)
-        assert re.search("only renamed .* move it back, .* Otherwise .* new id", str(failure_of(server.node)))
+        assert re.search("only renamed .* move it back, .* before you start .* new id", str(failure_of(server.node)))
 
     (tmp_path / "elsewhere").rename(tmp_path / renamed)
 

@@ -9,18 +9,15 @@ import threading
 from typing import Optional
 
 from raft_threads.learn.demo.stage import Stage
-from raft_threads.server.events.events import Event, EventKinds, PeerUnreachable
-from raft_threads.server.network.transport import OTHER_DIRECTORY, REFUSED_US, PeerDidNotAnswer
+from raft_threads.server.network.transport import OtherDirectory, PeerDidNotAnswer, PeerRejectedUs
 from raft_threads.server.network.wire import BadMessage
 
-# A scenario causes these itself, when it crashes a server.
+# A scenario causes these itself, when it crashes a server. The wire carries only the words of an error.
 _OF_A_CRASH = ("is stopping", "closed in the middle of a message")
 
 
 class Rejections:
     """Prints each reason once, because every retry and every pair of servers would repeat it."""
-
-    kinds: Optional[EventKinds] = frozenset({PeerUnreachable})
 
     def __init__(self, stage: Stage) -> None:
         self._stage = stage
@@ -29,11 +26,6 @@ class Rejections:
         # The latest rejection that was printed, as a sentence.
         self.latest = ""
 
-    def observe(self, event: Event) -> None:
-        """Look at why a peer is unreachable. That is told only once for each outage, so real servers use `see`."""
-        if isinstance(event, PeerUnreachable):
-            self.see(event.server, event.peer, PeerDidNotAnswer(event.reason))
-
     def see(self, server: str, peer: str, error: PeerDidNotAnswer) -> None:
         """Print why a call from `server` to `peer` has failed, if one of them has rejected a message."""
         text = str(error)
@@ -41,9 +33,9 @@ class Rejections:
             return
         if _is_caused_by_a_bad_message(error):
             self._tell(server, f"rejects a reply from {peer}", text)
-        elif text.startswith(f"{peer} rejected") or REFUSED_US in text:
-            self._tell(peer, f"rejects a request from {server}", text.partition(": ")[2])
-        elif OTHER_DIRECTORY in text:
+        elif isinstance(error, PeerRejectedUs):
+            self._tell(peer, f"rejects a request from {server}", error.reason)
+        elif isinstance(error, OtherDirectory):
             self._tell(server, f"can't talk to {peer}", text)
 
     def _tell(self, server: str, what: str, reason: str) -> None:

@@ -82,6 +82,7 @@ class Client:
             raise ValueError("cluster must have at least one server")
         check_key(key)
         self._connect = partial(connect, Hello(cluster_name, first_servers=()), key)
+        self._connect_for_status = partial(connect, Hello(cluster_name, first_servers=(), directories=()), key)
         self._timeout = checked_timeout(timeout)
         self._runtime = runtime
         self._uses_sessions = sessions
@@ -227,7 +228,7 @@ class Client:
         return self.status_and_notes()[0]
 
     def status_and_notes(self) -> tuple[list[ServerReport], list[str]]:
-        return ClusterStatus(self._cluster, self._connect, self._timeout, self._runtime).collect()
+        return ClusterStatus(self._cluster, self._connect_for_status, self._timeout, self._runtime).collect()
 
     def members(self) -> MembersReply:
         """Return the cluster's members, as the leader knows them (§6)."""

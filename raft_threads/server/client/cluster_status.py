@@ -6,6 +6,7 @@ The client's list may be out of date or wrong. So the leader says which servers 
 from __future__ import annotations
 
 from collections.abc import Mapping
+from itertools import permutations
 from typing import Optional
 
 from raft_threads.server.client.leader_requests import LONGEST_ATTEMPT_TIMEOUT, Deadline
@@ -14,6 +15,8 @@ from raft_threads.server.client.server_reports import ServerReport, ask_each, as
 from raft_threads.server.network.addresses import Address, parse_address, parse_cluster
 from raft_threads.server.network.client_messages import MembersReply, MembersRequest, Refusal
 from raft_threads.server.network.connection import CannotConnect, Connect, Connection, ConnectionLost
+from raft_threads.server.network.directory_check import directories_in
+from raft_threads.server.storage.directory_ids import fits
 from raft_threads.server.storage.interface import START_AS_FIRST_SERVER
 from raft_threads.server.system.runtime import Runtime
 
@@ -36,6 +39,8 @@ class ClusterStatus:
         self._problems: dict[str, str] = {}
         # The addresses of servers that know no members. A cluster's first servers know each other from the start.
         self._without_members: set[str] = set()
+        # By server: the data directories that it has heard of.
+        self._directories: dict[str, dict[str, str]] = {}
 
     def collect(self) -> tuple[list[ServerReport], list[str]]:
         """Return a report for each server, and a line for everything that the reports can't show."""
@@ -44,17 +49,28 @@ class ClusterStatus:
         if members:
             reports = self._reports_of_members(members, reports)
         notes = [self._note_on(report, members) for report in reports.values()]
-        return list(reports.values()), [note for note in notes if note]
+        return list(reports.values()), [note for note in notes if note] + self._rejections(list(reports.values()))
+
+    def _rejections(self, reports: list[ServerReport]) -> list[str]:
+        """Return a line for each server that rejects another one's directory, although both look healthy."""
+        lists = {report.id: self._directories[report.id] for report in reports if report.id in self._directories}
+        return [
+            f'{one} rejects {other}, which it knows with "another data directory": see docs/troubleshooting.md'
+            for one, other in permutations(() if other_clusters(reports) else lists, 2)
+            if other in lists[one] and not fits(lists[one][other], lists[other][other])
+        ]
 
     def _ask(self, servers: Mapping[str, Address]) -> dict[str, ServerReport]:
-        reports, problems = ask_each(servers, self._connect_and_note_members, self._step_timeout, self._runtime)
+        reports, problems = ask_each(servers, self._connect_and_note_welcome, self._step_timeout, self._runtime)
         self._problems.update(problems)
         return reports
 
-    def _connect_and_note_members(self, address: Address, timeout: float) -> Connection:
+    def _connect_and_note_welcome(self, address: Address, timeout: float) -> Connection:
         connection = self._connect(address, timeout)
         if connection.welcome is not None and connection.welcome.members == ():
             self._without_members.add(str(address))
+        if connection.welcome is not None and connection.welcome.directories:
+            self._directories[connection.welcome.id] = directories_in(connection.welcome.directories)
         return connection
 
     def _members(self, reports: list[ServerReport]) -> dict[str, Address]:

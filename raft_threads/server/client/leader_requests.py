@@ -35,11 +35,11 @@ from raft_threads.server.network.connection import (
     Connect,
     Connection,
     ConnectionLost,
+    HelloRejected,
     OtherCluster,
     Patience,
     TurnedAway,
 )
-from raft_threads.server.network.transport import REFUSED_US
 from raft_threads.server.network.wire import Message, checksum_of
 from raft_threads.server.system.runtime import Runtime
 
@@ -116,7 +116,7 @@ class LeaderRequests:
         """
         doubt: Optional[str] = None
         hint: Optional[Address] = None
-        problem = ""
+        problem, is_lasting = "", False
         seen = Seen()
         failures = timeouts = 0
         began = self._time.monotonic()
@@ -128,9 +128,10 @@ class LeaderRequests:
             except _NoAnswer as answer:
                 hint = answer.hint
                 timeouts += left - deadline.remaining() >= stretch * min(CONNECT_TIMEOUT, ATTEMPT_TIMEOUT)
-                if _says_more(answer, problem, deadline):
+                if not problem or _says_more(answer, is_lasting, deadline):
                     problem = str(answer)
-                    seen.knows_cause = isinstance(answer.__cause__, TurnedAway) or problem.startswith(MACHINE_FAILED)
+                    is_lasting = isinstance(answer.__cause__, HelloRejected) or problem.startswith(MACHINE_FAILED)
+                    seen.knows_cause = is_lasting or isinstance(answer.__cause__, TurnedAway)
                 if answer.outcome is Outcome.SESSION_EXPIRED:
                     raise (SessionExpired(problem) if doubt is None else no_result(problem, doubt)) from answer
                 if answer.outcome is Outcome.UNKNOWN:
@@ -265,18 +266,15 @@ def _is_working(connect: Connect, runtime: Runtime, address: Address, request: M
     return isinstance(answer, Progress) and answer.working
 
 
-def _says_more(answer: _NoAnswer, problem: str, deadline: Deadline) -> bool:
-    """Return whether to report `answer` instead of an earlier `problem`.
+def _says_more(answer: _NoAnswer, earlier_is_lasting: bool, deadline: Deadline) -> bool:
+    """Return whether to report `answer` instead of an earlier problem.
 
-    That a server does not lead must not hide why another one has stopped or rejects us. Nor must our own timeout.
+    That a server does not lead must not hide a lasting one: that another has stopped, or rejects us. Nor must our own
+    timeout.
     """
-    if not problem or answer.final or answer.outcome is not Outcome.NOT_LEADER:
+    if answer.final or answer.outcome is not Outcome.NOT_LEADER:
         return True
-    return deadline.remaining() > 0 and not _has_failed_or_rejects_us(problem)
-
-
-def _has_failed_or_rejects_us(problem: str) -> bool:
-    return problem.startswith(MACHINE_FAILED) or REFUSED_US in problem
+    return deadline.remaining() > 0 and not earlier_is_lasting
 
 
 def how_many_answered(answered: int, asked: int) -> str:

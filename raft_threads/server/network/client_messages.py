@@ -17,7 +17,7 @@ class Hello(NamedTuple):
 
     A server sends its own id and the receiver's; a client sends neither. A server also sends its `ClusterIdentity`, if
     its cluster has an id, and the data `directories` that it has heard of. A client sends blank `first_servers` to ask
-    for the cluster's id.
+    for the cluster's id, and blank `directories` to ask for those.
     """
 
     cluster: str
@@ -32,7 +32,7 @@ class Welcome(NamedTuple):
     """The answer to Hello: the server's cluster and id.
 
     A client that asks also learns the `cluster_id`, if there is one yet, and the `members` that the server knows (§6).
-    A server learns the data `directories` that this one has heard of.
+    A server, and a client that asks, learns the data `directories` that this one has heard of.
     """
 
     cluster: str

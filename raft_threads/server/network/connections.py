@@ -22,6 +22,9 @@ from raft_threads.server.system.running_time import CLOCK
 
 logger = logging.getLogger(__name__)
 
+# A client asks about a request after twice this many seconds. If we have none that is even this old, it was lost.
+SLOW_REQUEST = 0.3
+
 
 def limit_for(wanted: int) -> int:
     """Return how many connections to accept: half of our file descriptors at most. The disk needs some, too."""
@@ -118,12 +121,12 @@ class Connections:
             hang_up(connection)
         return [known.thread for known in connections.values()]
 
-    def has_request_older_than(self, seconds: float, checksum: Optional[int]) -> bool:
-        """Return whether we have had the request with this `checksum`, or else any client's request, for so long.
+    def has_slow_request(self, checksum: Optional[int] = None) -> bool:
+        """Return whether we have had the request with this `checksum`, or else any client's request, for a while.
 
         A request that is still arriving over a slow link has no checksum yet, so it may be the one.
         """
-        long_ago = CLOCK.monotonic() - seconds
+        long_ago = CLOCK.monotonic() - SLOW_REQUEST
         slow = [known.working_on for known in self._copy().values() if known.working_since <= long_ago]
         return any(checksum is None or request is None or request.checksum == checksum for request in slow)
 

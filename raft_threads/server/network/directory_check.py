@@ -14,8 +14,7 @@ from itertools import accumulate
 from typing import Callable
 
 from raft_threads.server.events.sentences import SECTION_ON_REPLACING
-from raft_threads.server.network.connection import CannotConnect
-from raft_threads.server.network.transport import OTHER_DIRECTORY
+from raft_threads.server.network.transport import OtherDirectory
 from raft_threads.server.storage.directory_ids import DirectoryIds, fits
 from raft_threads.server.storage.interface import StorageError
 
@@ -26,8 +25,9 @@ MOST_LIST_BYTES = 16 * 1024
 _OR_REPLACE = f"or else replace the server by one with a new id: see {SECTION_ON_REPLACING}"
 
 
-class OtherDirectory(CannotConnect):
-    """One of two servers has another directory than the other has heard of. No retry helps: an operator must act."""
+def directories_in(entries: Iterable[str]) -> dict[str, str]:
+    """Return the directory of each server in the list of a Hello or a Welcome."""
+    return {name: directory for name, _, directory in (entry.rpartition("=") for entry in entries)}
 
 
 class DirectoryCheck:
@@ -55,15 +55,16 @@ class DirectoryCheck:
     def compare(self, peer: str, their_list: Sequence[str], has_left: bool = False) -> None:
         """Raise OtherDirectory if `peer` disagrees about its directory or ours. Otherwise save what is new to us.
 
-        A disagreement about a third server is left to that server's own connections. We don't stop for a peer that
+        A disagreement about a third server is left to `follow_leader`. We don't stop for a peer that
         `has_left` before our Welcome, because it could then never tell its operator why.
         """
-        theirs = {name: directory for name, _, directory in (entry.rpartition("=") for entry in their_list)}
+        theirs = directories_in(their_list)
         server, ours = self._server, self.ids.known
         if server in theirs and not fits(theirs[server], ours[server]):
-            problem = f"{peer} knows {server} with {OTHER_DIRECTORY} than {self._path}"
+            problem = f"{peer} knows {server} with another data directory than {self._path}"
             # With entries, ours may be the right directory, and the peer's one that is left from an earlier cluster.
-            failure = StorageError(f"{problem}, whose log is empty; check --data-dir, {_OR_REPLACE}")
+            left_over = f"If this cluster is new, {peer} is left over: stop it, and give it a new --data-dir"
+            failure = StorageError(f"{problem}, whose log is empty; check --data-dir, {_OR_REPLACE}. {left_over}")
             if not has_left and self._stop_if_empty(failure):
                 raise OtherDirectory(problem)
             raise self._rejection(peer, theirs, problem, f"check --data-dir of both, {_OR_REPLACE}")
@@ -71,8 +72,22 @@ class DirectoryCheck:
             self.ids.learn(theirs)
         # Look again, because another thread may have heard of another directory of `peer` first.
         if peer not in theirs or self.ids.known[peer] != theirs[peer]:
-            problem = f"the cluster has used the id {peer} before, with {OTHER_DIRECTORY}"
+            problem = f"the cluster has used the id {peer} before, with another data directory"
             raise self._rejection(peer, theirs, problem, f"check --data-dir of {peer}, {_OR_REPLACE}")
+
+    def follow_leader(self, leaders_list: Sequence[str]) -> None:
+        """Take the leader's entries where ours differ. Call this before its request can change our log.
+
+        The first id that we heard may be that of a mistyped directory, so two members could reject each other forever.
+        Taking the leader's is safe. A leader lists a directory before it counts that directory's replies, and passes
+        the id on with each later request. So the id travels with the log, and a new leader has the latest log of a
+        majority (§5.4.1); the list of a deposed one doesn't count. A leader that has missed the news can at worst
+        spread an earlier mistake. It can't admit a newly mistyped directory: that has a random id, which is on no list,
+        and we never drop an entry.
+        """
+        theirs = directories_in(leaders_list)
+        if differing := {name: entry for name, entry in theirs.items() if not fits(entry, self.ids.known[name])}:
+            self.ids.learn(differing, overrule=True)
 
     def _rejection(self, peer: str, theirs: dict[str, str], problem: str, advice: str) -> OtherDirectory:
         """Return the error for `problem`. Log it only once, because servers try again many times a second."""

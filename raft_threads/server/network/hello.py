@@ -1,6 +1,7 @@
 """Checks who is at the other end of a connection. It rejects another cluster (§5.1), and another data directory.
 
-A connection begins with the caller's Hello, and the server's Welcome.
+A connection begins with the caller's Hello, and the server's Welcome. A peer that has learned more since then sends
+another Hello ahead of its next request. That one gets no Welcome, so it costs no round trip.
 """
 
 from __future__ import annotations
@@ -8,12 +9,12 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Callable, Optional, get_args
 
-from raft_threads.messages import PreVote, Request, RequestVote
+from raft_threads.messages import AppendEntries, InstallSnapshot, PreVote, Request, RequestVote, TimeoutNow
 from raft_threads.server.network.client_messages import ClientRequest, Hello, Welcome
 from raft_threads.server.network.connection import ONE_CLUSTER_ADVICE, UPGRADE_ADVICE, Connection
 from raft_threads.server.network.directory_check import DirectoryCheck
 from raft_threads.server.network.transport import RequestRefused
-from raft_threads.server.network.wire import BadMessage, Message, describe
+from raft_threads.server.network.wire import BadMessage, Message, describe, encode
 from raft_threads.server.storage.earlier_releases import NO_ID
 from raft_threads.server.storage.interface import ClusterIdentity
 
@@ -36,25 +37,38 @@ class ThisServer:
     id: str
     cluster: str
     identity: Callable[[], ClusterIdentity]
+    current_term: Callable[[], int]
     directories: DirectoryCheck
     members: tuple[str, ...] = ()  # the servers in our configuration (§6)
+    keeps_out_other_users: bool = False  # its port decides that (`local_users.py`)
 
     def knowledge(self) -> object:
-        """Return a value that changes when a Hello would tell more. Then we dial again, so that our peers learn it."""
+        """Return a value that changes when a Hello would tell more."""
         return self.identity(), self.directories.ids.known
 
     def greet(self, peer: str, connection: Connection, timeout: float) -> None:
         """Send our Hello on a new connection to `peer`, and check its Welcome. Raises CannotConnect."""
-        identity = self.identity()
-        hello = Hello(self.cluster, self.id, peer, directories=self.directories.list_for(peer, self.members))
-        if identity.cluster_id != NO_ID:  # a cluster that began with format 2 shows that by leaving both out
-            hello = hello._replace(first_servers=identity.first_servers, cluster_id=identity.cluster_id)
-        welcome = connection.introduce(hello, timeout)
         try:
+            if self.keeps_out_other_users:  # while a peer is down, another user's program may take its port
+                connection.reject_other_user()
+            welcome = connection.introduce(self._hello(peer, connection), timeout)
             self.directories.compare(peer, welcome.directories or ())
         except BaseException:
             connection.close()
             raise
+
+    def tell_news(self, peer: str, connection: Connection) -> None:
+        """Put another Hello ahead of the next request on `connection`, if it tells more than the last one."""
+        if connection.introduced_with != self.knowledge():
+            connection.ahead = encode(self._hello(peer, connection))
+
+    def _hello(self, peer: str, connection: Connection) -> Hello:
+        connection.introduced_with = self.knowledge()
+        identity = self.identity()
+        hello = Hello(self.cluster, self.id, peer, directories=self.directories.list_for(peer, self.members))
+        if identity.cluster_id == NO_ID:  # a cluster that began with format 2 shows that by leaving both out
+            return hello
+        return hello._replace(first_servers=identity.first_servers, cluster_id=identity.cluster_id)
 
 
 class Caller:
@@ -81,42 +95,43 @@ class Caller:
         self.peer = hello.sender
         self._hello = hello
         self._server = server
-        self._checked_as: Optional[ClusterIdentity] = None  # our own identity when we checked the caller's
+        self._checked_in: object = None  # the situation in which we last checked the Hello; a new one needs a new check
         if self.peer is not None:
-            self._check_identity()
+            refuse_other_cluster(server.id, server.identity(), hello)
 
     def welcome(self) -> Welcome:
-        """Return the answer to the Hello. Only clients that ask get the cluster's id, and its members."""
-        server = self._server
-        if self.peer is not None:
-            directories = server.directories.list_for(self.peer, server.members)
+        """Return the answer to the Hello. A client gets the directories, the cluster's id and members if it asks."""
+        server, peer, cluster_id = self._server, self.peer or "", self._server.identity().cluster_id
+        directories = None if self._hello.directories is None else server.directories.list_for(peer, server.members)
+        if peer or self._hello.first_servers is None or cluster_id == NO_ID:
             return Welcome(server.cluster, server.id, directories=directories)
-        cluster_id = server.identity().cluster_id
-        if self._hello.first_servers is None or cluster_id == NO_ID:
-            return Welcome(server.cluster, server.id)
-        return Welcome(server.cluster, server.id, cluster_id, server.members)
+        return Welcome(server.cluster, server.id, cluster_id, server.members, directories)
 
-    def check_directories(self, has_left: bool) -> None:
+    def hear_news(self, hello: Hello) -> None:
+        """Note a peer's later `hello`. It is checked with the request that follows it."""
+        self._hello, self._checked_in = hello._replace(sender=self.peer), None
+
+    def check_directories(self, has_left: bool = False) -> None:
         """Raise OtherDirectory to reject a peer. Call this after the Welcome, from which the peer learns why."""
         if self.peer is not None:
             self._server.directories.compare(self.peer, self._hello.directories or (), has_left)
 
     def checked_rpc(self, request: Message) -> Request:
-        """Return a peer's `request`. Raises RequestRefused if it is not an RPC, or names another sender."""
-        self._check_identity()
+        """Return a peer's `request`, once its news is on disk. Raises RequestRefused or OtherDirectory."""
+        server = self._server
         if not isinstance(request, _FROM_PEERS):
             raise RequestRefused(f"{describe(request)} is not a request between servers")
         rpc: Request = request
-        if sender_of(rpc) != self.peer:
+        if sender_of(rpc) not in (None, self.peer):
             raise RequestRefused(f"{self.peer} sent a request that names {sender_of(rpc)} as its sender")
+        is_our_leader = isinstance(rpc, (AppendEntries, InstallSnapshot)) and rpc.term >= server.current_term()
+        if (situation := (server.knowledge(), is_our_leader)) != self._checked_in:
+            refuse_other_cluster(server.id, server.identity(), self._hello)
+            self.check_directories()
+            if is_our_leader:
+                server.directories.follow_leader(self._hello.directories or ())
+            self._checked_in = situation
         return rpc
-
-    def _check_identity(self) -> None:
-        """Reject a server of another cluster with the same name. Check again once we have learned our cluster's id."""
-        identity = self._server.identity()
-        if identity != self._checked_as:
-            refuse_other_cluster(self._server.id, identity, self._hello)
-            self._checked_as = identity
 
 
 def check_clients_request(request: Message) -> None:
@@ -125,9 +140,11 @@ def check_clients_request(request: Message) -> None:
         raise RequestRefused(f"{describe(request)} is not a client's request")
 
 
-def sender_of(request: Request) -> str:
-    """Return the server that a request names as its sender."""
-    return request.candidate_id if isinstance(request, (RequestVote, PreVote)) else request.leader_id
+def sender_of(request: Request) -> Optional[str]:
+    """Return the server that a request names as its sender. We can't know that for an RPC that a reader has added."""
+    if isinstance(request, (RequestVote, PreVote)):
+        return request.candidate_id
+    return request.leader_id if isinstance(request, (AppendEntries, InstallSnapshot, TimeoutNow)) else None
 
 
 def refuse_other_cluster(server: str, ours: ClusterIdentity, hello: Hello) -> None:

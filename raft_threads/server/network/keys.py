@@ -1,4 +1,4 @@
-"""Lets only programs with the cluster's key file connect: Raft trusts its members (§3).
+"""Lets only programs with the cluster's key file connect: Raft trusts its members (§2).
 
 Both sides of a TLS connection show the same certificate. They accept no other, unless it was signed with the cluster's
 own key. All servers and clients use the same file:

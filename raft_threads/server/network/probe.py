@@ -12,6 +12,7 @@ from raft_threads.server.network.connection import CannotConnect, Connection, Co
 from raft_threads.server.network.dialling import Interruption, seconds_until
 from raft_threads.server.network.hello import ThisServer
 from raft_threads.server.network.keys import ClusterKey
+from raft_threads.server.network.transport import OtherDirectory
 from raft_threads.server.system.running_time import CLOCK
 
 
@@ -28,7 +29,7 @@ class AddressProbe:
         if timeout <= 0:
             return None
         open_by = CLOCK.monotonic() + timeout
-        with suppress(CannotConnect, ConnectionLost):
+        with suppress(CannotConnect, ConnectionLost, OtherDirectory):
             link = Connection(parse_address(member.address), timeout, self._key, self._interruption)
             with closing(link), self._interruption.calling(link.close):
                 self._server.greet(member.id, link, seconds_until(open_by))

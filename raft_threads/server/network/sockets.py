@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import ipaddress
+import logging
 import socket
 from contextlib import suppress
 from typing import Any
@@ -12,6 +13,8 @@ from raft_threads.server.network.addresses import Address
 from raft_threads.server.network.client_messages import ErrorReply
 from raft_threads.server.network.wire import encode
 from raft_threads.server.system.platforms import KEEPALIVE, SHUTDOWN_WAKES
+
+logger = logging.getLogger(__name__)
 
 OPEN_TO_ANYONE = (
     "without a key file, anyone who can connect could read, change and delete all data; use --key-file "
@@ -39,11 +42,21 @@ def is_loopback(host: str) -> bool:
         return False
 
 
+def warn_if_hidden(address: Address, listens_at: Address) -> None:
+    """Log a warning if other machines can't connect, but seem to be meant to.
+
+    On Debian and Ubuntu, /etc/hosts gives a machine's own name the address 127.0.1.1.
+    """
+    if is_loopback(listens_at.host) and not (address.host == "localhost" or is_loopback(address.host)):
+        problem = f"on this machine, {address.host} means {listens_at.host}, where no other machine can connect"
+        logger.warning("%s; to listen on all addresses, use --listen 0.0.0.0 and --key-file (listen=, key=)", problem)
+
+
 def how_to_listen(address: Address, error: Exception) -> str:
     """Return what to do about the `error` that keeps a server from `address`."""
     code = getattr(error, "errno", None)
     if code == errno.EADDRINUSE:
-        return "is another server running there?"
+        return "is another server running there? If it is another user's, choose other ports"
     if code == errno.EMFILE:
         return "raise the limit of open files (ulimit -n)"
     if not isinstance(error, PermissionError):

@@ -8,14 +8,22 @@ from typing import Callable, Protocol
 from raft_threads.messages import Reply, Request
 
 HandleRequest = Callable[[str, Request], Reply]
-# In the reason for a failed call: the peer runs, but won't talk to us until an operator acts.
-REFUSED_US = " rejected us: "
-# In the reason for a failed call: the peer or we have come back without our votes and entries (`directory_check.py`).
-OTHER_DIRECTORY = "another data directory"
 
 
 class PeerDidNotAnswer(Exception):
     """A request got no answer. It may or may not have arrived. The text says why in one line."""
+
+
+class PeerRejectedUs(PeerDidNotAnswer):
+    """The peer runs, but has rejected our request, for `reason`."""
+
+    def __init__(self, what: str, reason: str) -> None:
+        super().__init__(f"{what}: {reason}")
+        self.reason = reason
+
+
+class OtherDirectory(PeerDidNotAnswer):
+    """The peer or we have another data directory than the other has heard of (`directory_check.py`)."""
 
 
 class RequestRefused(Exception):

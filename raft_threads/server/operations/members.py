@@ -14,7 +14,8 @@ from raft_threads.server import redirect
 from raft_threads.server.catch_up import give_up_change
 from raft_threads.server.monitor import Monitor
 from raft_threads.server.network.client_messages import NotExecuted, OutcomeUnknown
-from raft_threads.server.network.transport import OTHER_DIRECTORY, REFUSED_US
+from raft_threads.server.network.connection import HelloRejected
+from raft_threads.server.network.transport import OtherDirectory
 from raft_threads.server.operations.majority_check import MajorityCheck, Probe
 from raft_threads.server.operations.member_lists import CHANGE_UNDER_WAY
 from raft_threads.server.waiting_clients import KEEP_OLD_SERVERS, WakeUp
@@ -130,22 +131,20 @@ def _wait_for_learners(
     def is_over() -> bool:
         return monitor.waiting.change is not change or not _lagging(monitor.state)
 
-    def other_directory() -> str:
-        reasons = (monitor.contacts.unreachable().get(name, "") for name in _lagging(monitor.state))
-        return next((reason for reason in reasons if OTHER_DIRECTORY in reason), "")
+    def failure_of_a_learner(kind: type[Exception]) -> Optional[Exception]:
+        errors = map(monitor.contacts.unreachable().get, _lagging(monitor.state))
+        return next((error for error in errors if isinstance(error, kind)), None)
 
     while True:
         has_left = client_has_left is not None and client_has_left()
         with monitor.lock:
             if monitor.wait_until(is_over, min(deadline, monitor.now() + CHECK_CLIENT_EVERY)):
                 return
-            if other_directory():
-                give_up_change(monitor, f"the cluster has not changed: {other_directory()}; {_CHOOSE_A_NEW_ID}")
-                return
-            lacking = _what_learners_lack(monitor)
-            is_rejected = REFUSED_US in lacking and monitor.now() >= rejection_counts_at
-            if is_rejected or monitor.now() >= deadline:
-                give_up_change(monitor, f"the cluster has not changed: {lacking}")
+            is_rejected = failure_of_a_learner(HelloRejected) and monitor.now() >= rejection_counts_at
+            if other_directory := failure_of_a_learner(OtherDirectory):
+                give_up_change(monitor, f"the cluster has not changed: {other_directory}; {_CHOOSE_A_NEW_ID}")
+            elif is_rejected or monitor.now() >= deadline:
+                give_up_change(monitor, f"the cluster has not changed: {_what_learners_lack(monitor)}")
             elif has_left:
                 _give_up_if_never_answered(monitor, "the client has disconnected")
 

@@ -40,16 +40,18 @@ def _best_follower_that_answers(monitor: Monitor, deadline: float) -> Optional[s
     """Return the most up-to-date follower that is running, or None. Call this with the lock held."""
     state = monitor.state
 
-    def best_except(down: Collection[str]) -> Optional[str]:
-        followers = [server for server in state.configuration.servers if server != state.id and server not in down]
+    def best_of(servers: Collection[str]) -> Optional[str]:
+        followers = [server for server in state.configuration.servers if server != state.id and server in servers]
         return max(followers, key=lambda server: state.match_index[server], default=None)
 
-    def best_has_answered(answering: set[str]) -> bool:
-        return best_except(monitor.contacts.unreachable()) in {None, *answering}
+    def no_silent_one_is_better(answering: set[str]) -> bool:
+        """Return whether waiting is pointless. A follower that has been suspended may be silent for a long time."""
+        best, best_possible = best_of(answering), best_of(set(state.peers) - monitor.contacts.unreachable().keys())
+        return best_possible is None or best is not None and state.match_index[best] >= state.match_index[best_possible]
 
-    answering = roll_call(monitor, best_has_answered, deadline)
+    answering = roll_call(monitor, no_silent_one_is_better, deadline)
     redirect.refuse_unless_leader(monitor)
-    return best_except(set(state.configuration.servers) - answering)
+    return best_of(answering)
 
 
 def _hand_over(monitor: Monitor, target: Optional[str], deadline: float) -> str:

@@ -17,6 +17,7 @@ from raft_threads.server.network.directory_check import DirectoryCheck
 from raft_threads.server.network.hello import ThisServer
 from raft_threads.server.network.keys import ClusterKey
 from raft_threads.server.network.probe import AddressProbe
+from raft_threads.server.network.sockets import warn_if_hidden
 from raft_threads.server.network.tcp_transport import TcpTransport
 from raft_threads.server.network.transport import Transport
 from raft_threads.server.network.wire import Message
@@ -53,7 +54,8 @@ class RaftServer:
     servers there are, and `addresses` only says where.
 
     The server listens at `listen`, or else at its own address among `addresses`. `listens_at` has the result.
-    Without a `key`, that must be a loopback address, unless you `allow_anyone` who can connect to change all data.
+    Without a `key`, that must be a loopback address, and on Linux only this user and root are served. `allow_anyone`
+    lifts both, and accepts a disk on which the files can't be private.
 
     `with` starts the server, and stops it at the end of the block. It runs only in the process that starts it: in a
     forked child, `stop` does nothing, and the methods of `node` raise RuntimeError.
@@ -90,16 +92,19 @@ class RaftServer:
             raise ValueError(f"server {server} is not among the servers of the cluster: {', '.join(addresses)}")
         check_key(key)
         with ExitStack() as opened:
-            storage = FileStorage(data_dir, cluster, server, sync)
+            storage = FileStorage(data_dir, cluster, server, sync, allow_anyone)
             opened.callback(storage.close)
             self.directory = storage.directory
             # Unlike a lambda, this gives a debugger nothing to step into.
             identity = partial(attrgetter("node.disk.identity"), self)
+            current_term = partial(attrgetter("node.monitor.state.current_term"), self)
             directories = DirectoryCheck(server, str(storage.directory), storage.directory_ids, self._stop_if_empty)
-            us = ThisServer(server, cluster, identity, directories)
+            us = ThisServer(server, cluster, identity, current_term, directories)
             transport = TcpTransport(us, addresses, self._answer_client, key, listen, self._thread_failed, allow_anyone)
             opened.callback(transport.close)
             self.listens_at = transport.listens_at
+            if listen is None:
+                warn_if_hidden(addresses[server], self.listens_at)
             wrapped = wrap_transport(transport)
             # We can't know how another transport finds its peers, so we try new addresses only for our own.
             probe = AddressProbe(us, key, transport.interruption).accepts if wrapped is transport else None

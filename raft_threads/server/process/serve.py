@@ -13,9 +13,7 @@ from typing import Optional
 
 from raft_threads.server.events.events import Observer
 from raft_threads.server.events.log_lines import LogLines
-from raft_threads.server.network.addresses import Address
 from raft_threads.server.network.rpc_server import CannotListen
-from raft_threads.server.network.sockets import is_loopback
 from raft_threads.server.process.one_core import LeaderOnOneCore, one_core_helps
 from raft_threads.server.process.raft_server import KeyValueServer
 from raft_threads.server.safeguards.failures import no_thread_left
@@ -66,28 +64,12 @@ def serve(arguments: argparse.Namespace) -> int:
         return 1
     else:
         address = arguments.cluster[server.id]
-        if arguments.listen is None:
-            warn_if_hidden(address, server.listens_at)
         server.start()
         where = "" if address == server.listens_at else f" (listens at {server.listens_at})"
         logger.info("%s serves at %s%s, data in %s", server.id, address, where, server.directory)
         return run_until_stopped(server)
     finally:
         stop_logging(log_writer)
-
-
-def warn_if_hidden(address: Address, listens_at: Address) -> None:
-    """Log a warning if other machines can't connect, but seem to be meant to.
-
-    On Debian and Ubuntu, /etc/hosts gives a machine's own name the address 127.0.1.1.
-    """
-    if is_loopback(listens_at.host) and not (address.host == "localhost" or is_loopback(address.host)):
-        logger.warning(
-            "on this machine, %s means %s, where no other machine can connect; to listen on all addresses, use "
-            "--listen 0.0.0.0 and --key-file",
-            address.host,
-            listens_at.host,
-        )
 
 
 def run_until_stopped(server: KeyValueServer) -> int:

@@ -25,7 +25,7 @@ def fits(entry: str, directory: str) -> bool:
 
 
 class DirectoryIds:
-    """The list of one server. It only grows, and it never replaces an id. Any thread may use it."""
+    """The list of one server. It only grows, and only a leader replaces an id. Any thread may use it."""
 
     def __init__(self, server: str, save: Callable[[bytes], None]) -> None:
         """Prepare the list of `server`. `save` replaces the file's line, and syncs it."""
@@ -49,11 +49,11 @@ class DirectoryIds:
         ours = (_OLD if is_old else "") + os.urandom(8).hex()
         self.learn({**dict.fromkeys(old_members, _OLD), self._server: ours})
 
-    def learn(self, heard: Mapping[str, str]) -> None:
-        """Save the entries that are new to us. Where one contradicts ours, keep ours. Raises StorageError."""
+    def learn(self, heard: Mapping[str, str], overrule: bool = False) -> None:
+        """Save the new entries. Where one contradicts ours, keep ours unless they `overrule`. Raises StorageError."""
         with self._saving:
             fitting = {name: entry for name, entry in heard.items() if fits(self.known.get(name, entry), entry)}
-            grown = {**self.known, **fitting}
+            grown = {**self.known, **(heard if overrule else fitting)}
             if grown != self.known:
                 self._save(format_object(grown))
                 self.known = grown

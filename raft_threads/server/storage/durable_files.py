@@ -26,7 +26,7 @@ CANNOT_SYNC = (
     "its file system cannot sync a directory (a shared folder of a virtual machine?), so a crash could lose files; "
     "use a --data-dir on a local disk"
 )
-CANNOT_MAKE_PRIVATE = "run the server as the file's owner, and use a --data-dir on a disk that has permissions"
+CANNOT_MAKE_PRIVATE = "run the server as the file's owner on a disk that has permissions, or add --allow-anyone"
 _GONE = "was deleted or moved while the server ran, or replaced by a copy"
 # To move the old files back would not be safe here: the new ones may have got a vote, or entries.
 _REPLACED = f"{_GONE}; {REJOIN}"
@@ -41,10 +41,11 @@ class Directory:
     # If one has, what the files seem to contain may only be in the page cache.
     a_sync_has_failed = False
 
-    def __init__(self, path: Path, sync: Callable[[int], None]) -> None:
+    def __init__(self, path: Path, sync: Callable[[int], None], allow_anyone: bool = False) -> None:
         """Use the directory `path`. `sync` waits until a file descriptor's data is on disk."""
         self.path = path
         self._sync_descriptor = sync
+        self._allows_anyone = allow_anyone
         self._lock: Optional[DirectoryLock] = None
         # The files that are open for writing, by descriptor: the path of each, and which file was there.
         self._descriptors: dict[int, tuple[str, os.stat_result]] = {}
@@ -157,14 +158,15 @@ class Directory:
         return descriptor
 
     def make_private(self, name: str) -> None:
-        """Let only its owner use the file `name`, if it is there."""
+        """Let only its owner use the file `name`, if it is there. If we allow anyone, that may fail."""
         try:
             make_private(self / name)
         except FileNotFoundError:
             return
         except OSError as error:
-            problem = f"cannot keep other users from reading `{name}` ({reason(error)})"
-            raise OSError(error.errno, f"{problem}; {CANNOT_MAKE_PRIVATE}") from error
+            if not self._allows_anyone:
+                problem = f"cannot keep other users from reading `{name}` ({reason(error)})"
+                raise OSError(error.errno, f"{problem}; {CANNOT_MAKE_PRIVATE}") from error
 
     def write_at(self, descriptor: int, data: Union[bytes, bytearray], offset: int) -> None:
         """Write all of `data` at `offset`, in several system calls if necessary."""

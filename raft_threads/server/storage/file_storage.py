@@ -74,15 +74,17 @@ class FileStorage:
         cluster: str,
         server: str,
         sync: Callable[[int], None] = sync_file,
+        allow_anyone: bool = False,
     ) -> None:
         """Use or make `directory` for server `server` of cluster `cluster`.
 
         `sync` waits until a file descriptor's data is on disk. Raises StorageError if another process uses the
         directory, if it belongs to another server, or if it can't be written.
         """
-        self._directory = directory if isinstance(directory, Directory) else Directory(fixed_path(directory), sync)
-        self.directory = self._directory.path
         self._is_on_a_real_disk = not isinstance(directory, Directory)
+        if not isinstance(directory, Directory):
+            directory = Directory(fixed_path(directory), sync, allow_anyone)
+        self._directory, self.directory = directory, directory.path
         self._owner = Owner(FORMAT, cluster, server)
         self._failed: Optional[StorageError] = None
         self._current_term = 0
@@ -162,7 +164,8 @@ class FileStorage:
             if self._directory.has("directories"):
                 self.directory_ids.load(self._contents("directories"))
             else:
-                self.directory_ids.begin(self._found is not None, members)
+                # In term 0, it has promised nothing. So it may be mistyped, even if an earlier start has made it.
+                self.directory_ids.begin(self._current_term > 0, members)
         except BadLine as error:
             raise StorageError(f"{path} is damaged (line 1: {error}); {RESTORE_OR_REJOIN}") from error
         except OSError as error:

@@ -30,7 +30,6 @@ from raft_threads.messages import (
 )
 from raft_threads.replication import MAX_BYTES_PER_MESSAGE
 from raft_threads.server.heartbeat_thread import HeartbeatThread
-from raft_threads.server.peer_thread import request_for_vote
 from raft_threads.server.safeguards import failures
 from raft_threads.state import Role, State
 
@@ -65,8 +64,6 @@ _become_follower = election.become_follower
 
 def _request_of_figure_2(self: HeartbeatThread) -> Request:
     """Return the learner's request. Our heartbeat thread sends heartbeats that fit any log, and Fig. 2 has none."""
-    if self._state.role is not Role.LEADER:
-        return request_for_vote(self._state)
     most_entries = self._monitor.options.max_entries_per_message
     return replication.append_entries_request(self._state, self.contact.peer, most_entries, MAX_BYTES_PER_MESSAGE)
 
