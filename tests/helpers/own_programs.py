@@ -25,10 +25,7 @@ class Counter:
         return [str(self.total).encode()]
 
     def restore(self, records):
-        self.total = int(b"".join(records))
-
-    def check(self, records):
-        int(b"".join(records))
+        self.total = int(records[0])
 
 
 def counter_with(**methods):

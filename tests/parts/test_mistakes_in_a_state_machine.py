@@ -152,9 +152,9 @@ def test_the_records_of_the_key_value_store_are_made_in_the_snapshot_thread(tmp_
 @pytest.mark.parametrize(
     "capture, words",
     [
-        (lambda self: None, "returned None; return a list of bytes"),
-        (lambda self: b"1", "returned b'1'; return a list of bytes"),
-        (lambda self: ["1"], "made the record '1' instead of bytes"),
+        (lambda self: print(self.total), "returned None; return a list of bytes"),
+        (lambda self: b"%d" % self.total, "returned b'1'; return a list of bytes"),
+        (lambda self: [str(self.total)], "made the record '1' instead of bytes"),
         (lambda self: map(raises(OSError("mine")), [1]), "raised OSError: mine"),
     ],
 )
@@ -170,17 +170,12 @@ def test_a_wrong_capture_stops_the_server_and_the_log_keeps_everything(tmp_path,
 
 
 def restore_that_yields(self, records):
-    yield
+    yield records
 
 
-def restore_after_check(self, records):
-    self.check(records)
-    Counter.restore(self, records)
-
-
-def restore_in_a_second_loop(self, records):
-    assert all(record.isdigit() for record in records)
-    self.total = sum(map(int, records))
+def restore_in_batches(self, records):
+    while batch := list(itertools.islice(records, 100)):
+        self.total = int(batch[-1])
 
 
 class Forgetful(StateMachine):
@@ -190,16 +185,14 @@ class Forgetful(StateMachine):
 @pytest.mark.parametrize(
     "machine, words",
     [
-        (counter_with(restore=lambda self, records: records[0]), "Mine.restore raised TypeError"),
+        (counter_with(restore=lambda self, records: next(records)), "Mine.restore raised TypeError"),
         (counter_with(restore=raises(ValueError("no"))), "no (says Mine.restore)"),
         (counter_with(restore=restore_that_yields), "Mine.restore uses `yield`"),
         (Forgetful(), "Forgetful.restore is missing"),
-        (counter_with(restore=restore_after_check), "Mine.restore reads its records twice"),
-        (counter_with(restore=restore_in_a_second_loop), "Mine.restore reads its records twice"),
-        (counter_with(restore=lambda self, records: None), "Mine.restore does nothing with the records"),
-        (counter_with(restore=lambda self, records: print("to do")), "Mine.restore does nothing with the records"),
+        (counter_with(restore=lambda self, records: None), "Mine.restore is missing or only a stub"),
+        (counter_with(restore=restore_in_batches), "to read in batches, begin with `records = iter(records)`"),
     ],
-    ids=["TypeError", "ValueError", "yield", "inherited", "check first", "two loops", "pass", "reads nothing"],
+    ids=["TypeError", "ValueError", "yield", "inherited", "pass", "islice"],
 )
 def test_a_wrong_restore_stops_the_server_before_it_answers_from_an_empty_state(tmp_path, caplog, machine, words):
     with serving(tmp_path) as (server, client):
@@ -209,46 +202,6 @@ def test_a_wrong_restore_stops_the_server_before_it_answers_from_an_empty_state(
     with serving(tmp_path, machine) as (server, _):
         failure_of(server.node)
     assert any("must stop" in line and words in line for line in complaints(caplog))
-
-
-@pytest.mark.parametrize("check", [b"".join, next], ids=["check reads all", "check reads the only one"])
-def test_a_restore_that_reads_its_records_twice_is_noticed_in_a_state_of_fixed_size(tmp_path, caplog, check):
-    class Fixed(Counter):
-        def capture(self):
-            return [self.total.to_bytes(8, "big")]
-
-        def restore(self, records):
-            check(records)
-            self.total = int.from_bytes(b"".join(records), "big")
-
-    with serving(tmp_path, Fixed()) as (server, client):
-        client.execute(b"count")
-        server.node.take_snapshot(PATIENCE)
-    with serving(tmp_path, Fixed()) as (server, _):
-        assert "Fixed.restore reads its records twice" in str(failure_of(server.node))
-
-
-@pytest.mark.parametrize("read", [next, any, lambda records: [next(records) for _ in range(3)]])
-def test_a_restore_that_gets_only_what_its_check_has_left_is_noticed(read):
-    def restore(self, records):
-        self.check(records)
-        self.rows = [next(records, b"0")]
-
-    def check(self, records):
-        read(records)
-
-    machine = counter_with(restore=restore, check=check, capture=lambda self: self.rows)
-    with pytest.raises(StateMachineError, match="reads its records twice"):
-        CheckedMachine(machine).restore([b"1", b"2", b"3"])
-
-
-def test_a_restore_may_let_its_check_do_all_the_reading():
-    def restore(self, records):
-        self.rows = self.check(records)
-
-    machine = counter_with(restore=restore, check=lambda self, records: list(records), capture=lambda self: [b"newer"])
-    CheckedMachine(machine).restore([b"1", b"2"])
-    assert machine.rows == [b"1", b"2"]
 
 
 def test_a_restore_that_names_nothing_but_its_arguments_is_not_a_stub():
@@ -262,36 +215,22 @@ def test_a_restore_that_names_nothing_but_its_arguments_is_not_a_stub():
     assert list(CheckedMachine(Rows([b"1"])).capture()) == [b"1"]
 
 
-@pytest.mark.parametrize("count", [0, 1, 4, 5])
-def test_a_restore_that_reads_in_batches_may_change_the_order_of_the_records(count):
-    def restore(self, records):
-        self.rows = []
-        while batch := list(itertools.islice(records, 2)):
-            self.rows[:0] = batch
+@pytest.mark.parametrize("count", [1, 100, 250])
+@pytest.mark.parametrize("method", ["restore", "check"])
+def test_a_method_that_takes_batches_from_the_list_ends_with_a_line_whose_advice_works(method, count):
+    records = [b"%d" % number for number in range(1, count + 1)]
+    with pytest.raises(StateMachineError, match=rf"Mine.{method} .* `records = iter\(records\)`.*\.py, line \d+\)$"):
+        getattr(CheckedMachine(counter_with(**{method: restore_in_batches})), method)(records)
 
-    machine, records = counter_with(restore=restore, capture=lambda self: self.rows), [b"%d" % n for n in range(count)]
-    CheckedMachine(machine).restore(records)
-    assert sorted(machine.rows) == records
-
-
-def test_restore_may_read_its_records_in_batches(tmp_path):
-    """It then asks for more after the end, like one that reads them twice, but it has missed nothing."""
-
-    def restore(self, records):
-        while batch := list(itertools.islice(records, 100)):
-            self.total = int(batch[-1])
-
-    with serving(tmp_path) as (server, client):
-        client.execute(b"count")
-        server.node.take_snapshot(PATIENCE)
-    with serving(tmp_path, counter_with(restore=restore)) as (server, client):
-        assert client.query(b"total") == b"1"
+    mended = counter_with(**{method: lambda self, records: restore_in_batches(self, iter(records))})
+    getattr(CheckedMachine(mended), method)(records)
+    assert mended.total == count
 
 
 class WithSlots:
     __slots__ = ("total",)
     apply, query, capture = Counter.apply, Counter.query, Counter.capture
-    restore, check = Counter.restore, Counter.check
+    restore = Counter.restore
 
     def __init__(self):
         self.total = 0
@@ -368,7 +307,7 @@ def test_a_state_machine_without_snapshots_runs_but_is_warned_about(tmp_path, ca
     with serving(tmp_path, machine) as (server, client):
         assert client.execute(b"1") == b"1"
     assert complaints(caplog) == [
-        "n1: Small has no capture or restore or check, so this server can't take or receive a snapshot"
+        "n1: Small has no capture or restore, so this server can't take or receive a snapshot"
     ]
 
 
@@ -388,13 +327,23 @@ def test_leaving_the_debugger_stops_the_server_without_a_word_in_the_log(tmp_pat
 
 def test_a_snapshot_that_check_keeps_rejecting_is_logged_once(tmp_path, caplog):
     data = b"".join(snapshot_lines(SnapshotMetadata(5, 1, Configuration.of(["n1", "n2"])), [b"state x"]))
-    with RaftServer("n1", free_addresses("n1", "n2"), tmp_path, Counter(), timing=Timing(3000, 3600)) as server:
+    machine = counter_with(check=lambda self, records: int(records[0]))
+    with RaftServer("n1", free_addresses("n1", "n2"), tmp_path, machine, timing=Timing(3000, 3600)) as server:
         for _ in range(3):
             assert server.node._handlers.handle("n2", InstallSnapshot(1, "n2", 5, 1, 0, data, True)).bytes_stored == 0
             with pytest.raises(RequestRefused):
                 server.node._handlers.handle("n2", InstallSnapshot(2**62, "n2", 5, 1, 0, data, True))
     snapshot, message = complaints(caplog)
-    assert "Counter.check" in snapshot and "impossibly far ahead" in message
+    assert "Mine.check" in snapshot and "impossibly far ahead" in message
+    assert server.node.state.log.start.last_included_index == 0, "it keeps its log"
+
+
+def test_without_check_a_snapshot_that_restore_rejects_stops_the_follower(tmp_path):
+    data = b"".join(snapshot_lines(SnapshotMetadata(5, 1, Configuration.of(["n1", "n2"])), [b"state x"]))
+    with RaftServer("n1", free_addresses("n1", "n2"), tmp_path, Counter(), timing=Timing(3000, 3600)) as server:
+        with suppress(RequestRefused):  # it may stop before it has replied
+            server.node._handlers.handle("n2", InstallSnapshot(1, "n2", 5, 1, 0, data, True))
+        assert "(says Counter.restore)" in str(failure_of(server.node))
 
 
 # No thread ends unnoticed

@@ -28,12 +28,15 @@ def does_nothing(self, *arguments):
 
 WITHOUT_SNAPSHOTS = {
     "no methods": lambda: type("Mine", (), {"total": 0, "apply": Counter.apply, "query": Counter.query})(),
-    "no records": lambda: counter_with(capture=lambda self: [], restore=does_nothing, check=does_nothing),
-    "an empty iterator": lambda: counter_with(capture=lambda self: iter(()), restore=lambda self, lines: list(lines)),
+    "capture returns []": lambda: counter_with(capture=lambda self: []),
     "capture says pass": lambda: counter_with(capture=does_nothing),
     "capture is not written": lambda: counter_with(capture=not_written),
     "restore says pass": lambda: counter_with(restore=does_nothing),
     "restore is not written": lambda: counter_with(restore=not_written),
+    "restore says pass, and the state is empty": lambda: counter_with(
+        capture=lambda self: iter(()), restore=does_nothing
+    ),
+    "capture fails": lambda: counter_with(capture=lambda self: self.rows),
 }
 
 
@@ -46,15 +49,17 @@ def test_a_machine_without_snapshots_keeps_its_log_however_many_entries_it_has(t
             server.node.propose_many([b"count"] * 49, PATIENCE)
             assert client.execute(b"count") == total and server.node.status().snapshot_index == 0
         (warning,) = [record for record in caplog.records if "keeps its log" in record.getMessage()]
-        assert warning.levelname == "WARNING" and "capture" in warning.getMessage()
+        assert warning.levelname == "WARNING" and STUBS.get(name, "Mine.capture raised") in warning.getMessage()
 
 
 STUBS = {
-    "no methods": "Mine has no capture or restore or check",
-    "no records": "Mine.capture returns no records; return the state, or `LazyRecords([])` if it is really empty",
-    "an empty iterator": "Mine.capture returns no records",
-    "restore says pass": "Mine.restore does nothing with the records",
-    "restore is not written": "Mine.restore does nothing with the records",
+    "no methods": "Mine has no capture or restore",
+    "capture returns []": "Mine.capture is only a stub",
+    "capture says pass": "Mine.capture is only a stub",
+    "capture is not written": "Mine.capture is only a stub",
+    "restore says pass": "Mine.restore is only a stub",
+    "restore is not written": "Mine.restore is only a stub",
+    "restore says pass, and the state is empty": "Mine.restore is only a stub",
 }
 
 
@@ -79,32 +84,8 @@ def test_a_machine_with_a_stub_keeps_its_log_however_large_it_is(tmp_path, name)
             assert server.node.status().snapshot_index == 0
 
 
-def test_an_earlier_snapshot_does_not_end_the_checks(tmp_path):
-    machine = counter_with(capture=lambda self: [b"1"] if self.total == 1 else [])
-    with serving(tmp_path, machine) as (server, client):
-        client.execute(b"count")
-        server.node.take_snapshot(PATIENCE)
-        client.execute(b"count")
-        with pytest.raises(NotExecuted, match="no records"):
-            server.node.take_snapshot(PATIENCE)
-
-
-@pytest.mark.parametrize("restore", [does_nothing, lambda self, records: self.check(records)])
-def test_a_state_that_is_really_empty_allows_a_snapshot_with_lazy_records(tmp_path, restore):
-    for _ in range(2):
-        machine = counter_with(
-            apply=lambda self, command: command,
-            capture=lambda self: LazyRecords([]),
-            restore=restore,
-            check=lambda self, records: list(records),
-        )
-        with serving(tmp_path, machine) as (server, client):
-            assert client.execute(b"a") == b"a"
-            assert server.node.take_snapshot(PATIENCE).last_included_index == server.node.status().last_applied
-
-
-def test_a_state_that_was_empty_at_first_gets_its_snapshot_later(tmp_path):
-    machine = counter_with(capture=lambda self: [b"%d" % self.total] if self.total > 15 else [])
+def test_a_capture_that_failed_at_first_gets_its_snapshot_later(tmp_path):
+    machine = counter_with(capture=lambda self: [b"%d" % self.total] if self.total > 15 else None)
     with serving(tmp_path, machine, options=SHORT_LOG) as (server, client):
         assert any(client.execute(b"count") and server.node.status().snapshot_index for _ in range(10_000))
 
@@ -142,8 +123,6 @@ class Names:
 
     def restore(self, records):
         self.names, self.queue = dict.fromkeys(records), deque(records)
-
-    check = does_nothing
 
 
 @pytest.mark.parametrize(

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import dis
 import logging
+import math
 import os
 import reprlib
-import sys
 import traceback
 import weakref
 from bdb import BdbQuit
 from collections.abc import Iterable, Iterator
-from contextlib import suppress
 from types import CoroutineType, GeneratorType
 from typing import Any, Callable
 
@@ -23,16 +22,13 @@ from raft_threads.state_machine import LazyRecords, StateMachine
 
 logger = logging.getLogger(__name__)
 
-METHODS = ("apply", "query", "capture", "restore", "check")
+METHODS = ("apply", "query", "capture", "restore")
 # An exception's text may quote a whole command, but our message must fit into the JSON line of an answer.
 LONGEST_TEXT = 1000
 # A `capture` that keeps commands waiting for this many seconds gets a warning.
 _SLOW_CAPTURE = 0.1
-READS_TWICE = (
-    "reads its records twice, but each comes only once; begin with `records = list(records)`, or, to read in batches, "
-    "with `records = iter(list(records))`"
-)
-_IGNORES_RECORDS = "does nothing with the records of `capture`"
+# How many loops over its list of records one call of `restore` or `check` may begin.
+MOST_LOOPS = 10_000
 
 # By `id`, because they need not be hashable: a reference to each state machine that a server has started with.
 _used: dict[int, object] = {}
@@ -51,54 +47,42 @@ class StateMachineError(Exception):
         return self.__cause__ if isinstance(self.__cause__, Exception) else self
 
 
-class WatchedRecords(Iterator[bytes]):
-    """A snapshot's records. It notes which were read, and whether a reader came after the end, or after `check`."""
+class RecordList(list[bytes]):
+    """A snapshot's records. It ends a loop like `while batch := list(islice(records, 100))`, which is endless."""
 
-    def __init__(self, records: Iterable[bytes], check: object) -> None:
-        self._records = iter(records)
-        self._check = getattr(check, "__code__", None)
-        self._check_was_first = False
-        self.was_read = self.read_again = False
-        self.fingerprint = 0
-        # Whether a reader has got a record, and whether the present loop has got none, or has ended.
-        self._has_given = self._loop_is_empty = False
+    loops_left: float = MOST_LOOPS
 
     def __iter__(self) -> Iterator[bytes]:
-        self._loop_is_empty = True
-        return self
+        self.loops_left -= 1
+        if self.loops_left < 0:
+            raise RuntimeError(
+                f"it has started over at the first record {MOST_LOOPS:,} times; to read in batches, begin with "
+                "`records = iter(records)`; to loop that often, with `records = list(records)`"
+            )
+        return super().__iter__()
 
-    def __next__(self) -> bytes:
-        if not self.was_read:
-            self.was_read, self._check_was_first = True, self._is_check_reading()
-        elif self._check_was_first and not self._is_check_reading():
-            self.read_again = True
-        record = next(self._records, None)
-        if record is None:
-            self.read_again |= self._has_given and self._loop_is_empty
-            self._loop_is_empty = True
-            raise StopIteration
-        self._has_given, self._loop_is_empty = True, False
-        self.fingerprint += _fingerprint([record])
-        return record
-
-    def _is_check_reading(self) -> bool:
-        return any(frame.f_code is self._check for frame, _ in traceback.walk_stack(sys._getframe()))
-
-
-def _fingerprint(records: Iterable[bytes]) -> int:
-    """Return a number that is the same for the same records, in any order."""
-    return sum(hash((record,)) for record in records)  # in a tuple, because the hash of b"" is 0
+    def __reduce__(self) -> tuple[Any, ...]:
+        """Pickle as a plain list, so that no snapshot of a machine that keeps its records names this class."""
+        return list, (self[:],)
 
 
 def _lacks(machine: StateMachine, name: str) -> bool:
-    """Return whether a method is missing. Those of StateMachine do nothing, which is enough only for `check`."""
+    """Return whether a method is missing. Those of StateMachine do nothing, so they don't count."""
     method = getattr(machine, name, None)
-    is_inherited = getattr(method, "__func__", None) is getattr(StateMachine, name)
-    return method is None or (is_inherited and name != "check")
+    return method is None or getattr(method, "__func__", method) is getattr(StateMachine, name, None)
+
+
+def _reads_once(machine: StateMachine, method: str) -> bool:
+    """Return whether `method` asks for an iterator. A base class can't promise that for a subclass's own method."""
+    for owner in (machine, *type(machine).__mro__):
+        attributes = getattr(owner, "__dict__", {})
+        if "reads_records_once" in attributes or method in attributes:
+            return bool(attributes.get("reads_records_once"))
+    return False
 
 
 def _is_stub(method: Any) -> bool:
-    """Return whether `method` only says `pass` or raises NotImplementedError: its code uses no other name."""
+    """Return whether `method` is like `pass`, `return []` or `raise NotImplementedError`: it uses no other name."""
     code = getattr(method, "__code__", None)
     if code is None or {*code.co_names, *code.co_freevars, *code.co_cellvars} - {"NotImplementedError"}:
         return False
@@ -164,7 +148,7 @@ class CheckedMachine:
         return answer if type(answer) is bytes else self._as_bytes("query", "returned", answer, QueryFailed)
 
     def capture(self) -> Iterator[bytes]:
-        """Return the state as it is now. Raises NoSnapshot if a method for snapshots is missing, or may be a stub.
+        """Return the state as it is now. Raises NoSnapshot if a method for snapshots is missing, or is a stub.
 
         The snapshot thread writes the records later, while commands are applied. Only LazyRecords promise to show the
         same state then. Any other iterator might show later commands, which a restart would apply a second time. So
@@ -172,19 +156,16 @@ class CheckedMachine:
         """
         if self.warnings():
             raise NoSnapshot(self.warnings()[0])
+        for name in ("capture", "restore"):
+            if not self._is_written(name):
+                raise NoSnapshot(f"{self._class}.{name} is only a stub: it doesn't use the state")
         began = self._clock.monotonic()
         returned = self._call_capture()
-        records = self._checked(returned)
-        if not isinstance(returned, LazyRecords):
-            copy = list(records)
-            self._warn_if_slow(self._clock.monotonic() - began)
-            if not copy:
-                advice = "return the state, or `LazyRecords([])` if it is really empty"
-                raise NoSnapshot(f"{self._class}.capture returns no records; {advice}")
-            records = iter(copy)
-        if _is_stub(self._machine.restore) and next(records, None) is not None:
-            raise NoSnapshot(f"{self._class}.restore {_IGNORES_RECORDS}")
-        return records
+        if isinstance(returned, LazyRecords):
+            return self._checked(returned)
+        records = list(self._checked(returned))
+        self._warn_if_slow(self._clock.monotonic() - began)
+        return iter(records)
 
     def _warn_if_slow(self, seconds: float) -> None:
         if seconds >= _SLOW_CAPTURE and not self._has_been_slow:
@@ -211,49 +192,38 @@ class CheckedMachine:
             raise StateMachineError(self._raised("capture", error)) from error
 
     def restore(self, records: Iterable[bytes]) -> None:
-        """Replace the state. Raises ValueError for an invalid record.
+        """Replace the state. Raises ValueError for an invalid record."""
+        if self._is_written("restore"):
+            self._hand_over("restore", records)
+        elif not self._already_has(list(records)):  # a machine without state needs no `restore`
+            raise StateMachineError(self._says("restore", "is missing or only a stub, and a snapshot needs it"))
 
-        A `restore` that first calls `check` misses what that has read, and the server would continue without it.
-        One that reads in batches also asks again after the end, but loses nothing. We tell them apart by whether
-        `capture` then returns the same records. The same goes for one that reads nothing: it may have no state.
-        """
-        if "restore" in self._missing and self._has_state(_fingerprint(records)):
-            return
-        watched = WatchedRecords(records, getattr(self._machine, "check", None))
+    def _already_has(self, records: list[bytes]) -> bool:
         try:
-            self._hand_over("restore", watched)
-        except (ValueError, StateMachineError) as error:
-            if watched.read_again:
-                raise StateMachineError(f"{self._says('restore', READS_TWICE)} ({error})") from error
-            raise
-        if watched.read_again and not self._has_state(watched.fingerprint + _fingerprint(watched)):
-            raise StateMachineError(self._says("restore", READS_TWICE))
-        if not watched.was_read and not self._has_state(_fingerprint(watched)):
-            raise StateMachineError(self._says("restore", f"{_IGNORES_RECORDS}; it must read them before it returns"))
-
-    def _has_state(self, fingerprint: int) -> bool:
-        """Return whether `capture` returns the records that have this fingerprint."""
-        with suppress(StateMachineError):  # an empty machine may be unable to capture itself
-            return fingerprint == _fingerprint(
-                () if "capture" in self._missing else self._checked(self._call_capture())
-            )
-        return False
+            return records == ([] if "capture" in self._missing else list(self._checked(self._call_capture())))
+        except StateMachineError:  # an empty machine may be unable to capture itself
+            return False
 
     def check(self, records: Iterable[bytes]) -> None:
-        """Raise ValueError for an invalid record."""
-        self._hand_over("check", records)
+        """Raise ValueError for an invalid record, if the machine has a `check`."""
+        if self._is_written("check"):
+            self._hand_over("check", records)
+
+    def _is_written(self, method: str) -> bool:
+        return not (_lacks(self._machine, method) or _is_stub(getattr(self._machine, method)))
 
     def _hand_over(self, method: str, records: Iterable[bytes]) -> None:
-        if method in self._missing:
-            raise StateMachineError(self._says(method, "is missing, and a snapshot needs it"))
+        given = iter(records) if _reads_once(self._machine, method) else RecordList(records)
         try:
-            returned = getattr(self._machine, method)(records)
+            returned = getattr(self._machine, method)(given)
         except (BadLine, StorageError):  # these come from our file, while the method reads it
             raise
         except ValueError as error:
             raise ValueError(f"{error} (says {self._class}.{method})") from error
         except BaseException as error:
             raise StateMachineError(self._raised(method, error)) from error
+        if isinstance(given, RecordList):
+            given.loops_left = math.inf  # the machine may keep the list as its state
         self._check_that_it_ran(method, returned, StateMachineError)
 
     def _check_that_it_ran(self, method: str, returned: Any, failure: Callable[[str], Exception]) -> None:

@@ -1,0 +1,218 @@
+"""docs/your-own.md: whichever way a sound state machine writes and reads its records, it gets its state back (§7)."""
+
+import json
+import pickle
+import sqlite3
+import weakref
+from dataclasses import replace
+from itertools import islice
+
+import pytest
+from own_programs import counter_with, serving
+from raw_sockets import PATIENCE
+
+from raft_threads import SERVER_OPTIONS, LazyRecords
+from raft_threads.learn.simulation.cluster import SimulatedCluster
+from raft_threads.server.safeguards.checked_machine import MOST_LOOPS, CheckedMachine
+from raft_threads.state_machine import KeyValueStore
+
+
+class Jobs:
+    """`+a` adds the job a, and `-a` removes it. Every result lists the jobs. Each job is a record."""
+
+    def __init__(self):
+        self.jobs = []
+
+    def apply(self, command):
+        job = command[1:].decode()
+        self.jobs = [each for each in self.jobs if each != job] + [job] * command.startswith(b"+")
+        return self.query(b"")
+
+    def query(self, query):
+        return " ".join(sorted(self.jobs)).encode()
+
+    def capture(self):
+        return [job.encode() for job in self.jobs]
+
+    def restore(self, records):
+        self.jobs = [record.decode() for record in records]
+
+
+class OneRecordOfJson(Jobs):
+    def capture(self):
+        return [json.dumps(self.jobs).encode()]
+
+    def restore(self, records):
+        self.jobs = json.loads(records[0])
+
+
+class OnePickle(Jobs):
+    def capture(self):
+        return [pickle.dumps(self.jobs)]
+
+    def restore(self, records):
+        self.jobs = pickle.loads(records[0])
+
+
+class HeaderAndRows(Jobs):
+    """The header of each snapshot has other bytes, as one with a set or the time would."""
+
+    def capture(self):
+        return [pickle.dumps({"count": len(self.jobs), "by": {id(self), "me"}}), *super().capture()]
+
+    def restore(self, records):
+        assert pickle.loads(records[0])["count"] == len(records) - 1
+        super().restore(records[1:])
+
+
+class ASet(Jobs):
+    def capture(self):
+        return list({job.encode() for job in self.jobs})
+
+
+class ChecksFirst(Jobs):
+    def check(self, records):
+        if not all(record.isalpha() for record in records):
+            raise ValueError("not a job")
+
+    def restore(self, records):
+        self.check(records)
+        super().restore(records)
+
+
+class ChecksFirstAndReadsBatches(ChecksFirst):
+    def restore(self, records):
+        self.check(records)
+        self.jobs, records = [], iter(records)
+        while batch := list(islice(records, 2)):
+            self.jobs += map(bytes.decode, batch)
+
+
+class StubForCheck(Jobs):
+    def check(self, records):
+        raise NotImplementedError
+
+
+class Large(Jobs):
+    reads_records_once = True
+
+    def capture(self):
+        return LazyRecords(map(str.encode, ["header", *self.jobs]))
+
+    def restore(self, records):
+        assert next(records) == b"header"
+        self.jobs = []
+        while batch := list(islice(records, 2)):
+            self.jobs += map(bytes.decode, batch)
+
+
+class InSqlite:
+    def __init__(self):
+        self.database = sqlite3.connect("", check_same_thread=False)
+        self.database.execute("CREATE TABLE jobs (name PRIMARY KEY)")
+        weakref.finalize(self, self.database.close)
+
+    def apply(self, command):
+        adds = command.startswith(b"+")
+        self.database.execute(
+            "INSERT INTO jobs VALUES (?)" if adds else "DELETE FROM jobs WHERE name = ?", [command[1:]]
+        )
+        return self.query(b"")
+
+    def query(self, query):
+        return b" ".join(self.capture())
+
+    def capture(self):
+        return [name for (name,) in self.database.execute("SELECT name FROM jobs ORDER BY name")]
+
+    def restore(self, records):
+        self.database.execute("DELETE FROM jobs")
+        self.database.executemany("INSERT INTO jobs VALUES (?)", zip(records))
+
+
+SOUND = [Jobs, OneRecordOfJson, OnePickle, HeaderAndRows, ASet, InSqlite]
+SOUND += [ChecksFirst, ChecksFirstAndReadsBatches, StubForCheck, Large]
+EACH_MACHINE = pytest.mark.parametrize("machine", SOUND)
+# The commands after `+old`, and the jobs that are left.
+EACH_STATE = pytest.mark.parametrize(
+    "commands, jobs", [([b"-old"], []), ([b"+a", b"-old", b"+b", b"+c"], [b"a", b"b", b"c"])], ids=["empty", "3 jobs"]
+)
+
+
+@EACH_MACHINE
+@EACH_STATE
+def test_a_sound_machine_restarts_from_its_snapshot(tmp_path, caplog, machine, commands, jobs):
+    with serving(tmp_path, machine()) as (server, client):
+        for command in [b"+old", *commands]:
+            client.execute(command)
+        assert server.node.take_snapshot(PATIENCE).last_included_index == server.node.status().last_applied
+    with serving(tmp_path, machine()) as (server, client):
+        assert client.query(b"").split() == jobs
+    assert [message for message in caplog.messages if "kept all commands waiting" not in message] == []
+
+
+@EACH_MACHINE
+@EACH_STATE
+def test_a_sound_machine_catches_up_from_the_snapshot_of_a_leader(machine, commands, jobs):
+    """Fig. 13, rule 8: n3 still has the job `old` when the snapshot arrives."""
+    with SimulatedCluster(state_machine=machine) as cluster:
+        cluster.elect("n1")
+        client = cluster.client()
+        client.execute(b"+old")
+        cluster.wait_until_applied_everywhere()
+        cluster.isolate("n3")
+        for command in commands:
+            client.execute(command)
+        snapshot = cluster.take_snapshot("n1")
+
+        cluster.heal()
+        cluster.wait_until_applied_everywhere()
+
+        assert cluster.status_of("n3").snapshot_index == snapshot.last_included_index
+        cluster.transfer("n3")
+        assert client.query(b"").split() == jobs
+
+
+def test_a_queue_that_is_always_empty_gets_snapshots_unasked():
+    with SimulatedCluster(state_machine=Jobs, options=replace(SERVER_OPTIONS, snapshot_entries=10)) as cluster:
+        cluster.elect("n1")
+        client = cluster.client()
+        for _ in range(30):
+            client.execute(b"-a")
+        assert cluster.status_of("n1").snapshot_index >= 10
+
+
+def test_restore_may_loop_over_all_records_for_each_record():
+    def restore(self, records):
+        self.total = sum(one == other for one in records for other in records)
+
+    machine = counter_with(restore=restore)
+    CheckedMachine(machine).restore(b"%d" % number for number in range(1500))
+    assert machine.total == 1500
+
+
+def test_a_machine_may_keep_the_list_as_its_state():
+    machine = counter_with(restore=lambda self, records: setattr(self, "rows", records))
+    CheckedMachine(machine).restore([b"1"])
+    assert all(list(machine.rows) == [b"1"] for _ in range(2 * MOST_LOOPS))
+    assert pickle.loads(pickle.dumps(machine.rows)) == [b"1"] and b"raft_threads" not in pickle.dumps(machine.rows)
+
+
+@pytest.mark.parametrize("method", ["restore", "check"])
+@pytest.mark.parametrize("kind", [KeyValueStore, type("Mine", (KeyValueStore,), {})], ids=["itself", "a subclass"])
+def test_the_key_value_store_never_holds_all_records_at_once(monkeypatch, kind, method):
+    steps = []
+    monkeypatch.setattr("raft_threads.store_format.parse_record", lambda record: steps.append("parse") or ("x", "1"))
+    getattr(CheckedMachine(kind()), method)(steps.append("read") or b"" for _ in range(2))
+    assert steps == ["read", "parse", "read", "parse"]
+
+
+def test_a_subclass_with_its_own_restore_gets_a_list_although_its_base_class_reads_once():
+    class Careful(KeyValueStore):
+        def restore(self, records):
+            self.check(records)
+            super().restore(records)
+
+    store = Careful()
+    CheckedMachine(store).restore(iter([b'["x","1"]']))
+    assert store.items == {"x": "1"}
