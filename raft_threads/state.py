@@ -23,7 +23,7 @@ class State:
     """What one server remembers."""
 
     id: str = ""
-    # The servers that a new cluster begins with. The log keeps them, as its first `configuration` (§6).
+    # The servers that a new cluster begins with. Later, ask `configuration.servers`, because they may change (§6).
     servers: InitVar[Iterable[str]] = ()
 
     # Persistent state on all servers (on disk before the server responds to RPCs)
@@ -62,20 +62,13 @@ class State:
     saved_term_and_vote: tuple[int, Optional[str]] = (0, None)
 
     def __post_init__(self, servers: Iterable[str]) -> None:
-        # If no servers are given, `dataclass` passes the property `servers`, and `replace` passes its value.
-        are_given = not isinstance(servers, property) and servers is not self.log.configuration.servers
-        if are_given and self.log.start == SnapshotMetadata():  # a snapshot would have its own configuration
+        if self.log.start == SnapshotMetadata():  # a snapshot would have its own configuration
             self.log.begin_with(Configuration.of(servers))
 
     @property
     def configuration(self) -> Configuration:
         """The latest configuration in the log. Servers use it whether it is committed or not (§6)."""
         return self.log.configuration
-
-    @property  # type: ignore[misc]
-    def servers(self) -> tuple[str, ...]:  # noqa: F811
-        """The ids of all servers of the configuration."""
-        return self.configuration.servers
 
     @property
     def peers(self) -> list[str]:
@@ -118,6 +111,10 @@ class State:
         role = self.role.value if isinstance(self.role, Role) else repr(self.role)  # an exercise may set a wrong one
         others = [f"{name}={value!r}" for name, value in vars(self).items() if name not in ("id", "role")]
         return f"State(id={self.id!r}, role={role}, {', '.join(others)})"
+
+
+# `servers` is only an argument. Without this, `state.servers` would be its default, and so always empty.
+del State.servers  # type: ignore[attr-defined]
 
 
 class Role(Enum):

@@ -1,13 +1,11 @@
 """§6: what a configuration decides, which one a server uses, and how it is written in the log."""
 
-from dataclasses import replace
-
 import pytest
 from drawing import FIVE, THREE, configuration_entry, configured, joint, subsets_of
 
 from raft_threads.configuration import Configuration, Member, format_configuration, parse_configuration
 from raft_threads.entry_format import BadLine
-from raft_threads.log import CONFIGURATION, Log, LogEntry
+from raft_threads.log import CONFIGURATION, LogEntry
 from raft_threads.state import State
 
 NEW = ("n3", "n4", "n5")
@@ -151,18 +149,7 @@ def test_an_entry_without_a_valid_configuration_is_refused(data):
 def test_the_servers_of_a_state_are_those_of_its_latest_configuration():
     """§6: Until the log contains a configuration, they are the servers with which the cluster began."""
     n1 = State(id="n1", servers=["n1", "n2", "n3"])
-    assert n1.servers == THREE
+    assert n1.configuration.servers == THREE
 
     n1.log.append(configuration_entry(1, 1, C_NEW))
-    assert n1.servers == NEW
-
-
-@pytest.mark.beyond_the_paper
-def test_a_copy_of_a_state_knows_its_servers_and_leaves_the_shared_log_alone():
-    """The log of a server that was added later must keep beginning without servers."""
-    n4 = State("n4")
-    assert n4.servers == ()
-    n4.log.append(configuration_entry(1, 1, C_NEW))
-
-    assert replace(n4, current_term=9).servers == replace(n4, log=Log()).servers == NEW
-    assert n4.log.start.configuration == BLANK
+    assert n1.configuration.servers == NEW

@@ -30,6 +30,7 @@ RULE_OF_EXERCISE = {
 }
 # Where a copy looks for parts of the State, and where they are.
 _FIELDS = {
+    "servers": ("configuration", "servers"),
     "read_round": ("reads", "newest"),
     "acknowledged_round": ("reads", "answered"),
     **{name: ("extensions", name) for name in ("pre_votes", "transfer_target", "target_told", "told_to_stand")},
@@ -65,7 +66,7 @@ def refuse_joined_at(path: Path, functions: Iterable[ast.FunctionDef]) -> None:
 
 
 def add_earlier_fields_to_state() -> None:
-    """Let a copy's functions find their fields. Only the process that tests a copy calls this."""
+    """Let a learner's functions find their fields. Only a process that checks an exercise calls this."""
     for earlier, (record, name) in _FIELDS.items():
         setattr(State, earlier, _forwarded(record, name))
 

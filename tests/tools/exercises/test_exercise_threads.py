@@ -44,6 +44,12 @@ def test_our_solution_is_green(server, say, monkeypatch):
     assert "Optional" not in out and "not checked" not in out
 
 
+def test_a_file_that_uses_the_servers_of_an_earlier_state_is_still_green(server, say, monkeypatch):
+    monkeypatch.setattr(command, "SEEDS", range(1))
+    solve(server, say, "return reply", "return self.state.servers and reply")
+    assert say("run_demo.py", "exercise", "check", server.parent).code == 0
+
+
 def test_a_mistake_is_shown_with_its_rule(server, say):
     solve(server, say, "while self.state.commit_index", "if self.state.commit_index")
     code, out, _ = say("run_demo.py", "exercise", "check", server.parent)

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 from commands_in_process import Say
+from processes import run_code
 from scratch_copies import EXERCISES, WHOLE_CHECK, run_only_stage
 
 from raft_threads.learn.exercises.earlier_folders import RULE_OF_EXERCISE
@@ -70,6 +71,11 @@ def test_a_raft_py_of_0_3_0_loads_and_stays_as_it_is(tmp_path: Path) -> None:
     (tmp_path / "raft.py").write_text(text, encoding="utf-8")
     assert "own_raft" in text and Functions(RaftFile(tmp_path)).file.written
     assert (tmp_path / "raft.py").read_text(encoding="utf-8") == text
+
+
+def test_outside_of_an_exercise_a_state_has_no_servers_rather_than_an_empty_list_of_them() -> None:
+    done = run_code("from raft_threads.state import State; State(id='n1', servers=['n1']).servers")
+    assert "AttributeError: 'State' object has no attribute 'servers'" in done.stderr
 
 
 def copy_of_then(name: str, module: str, text: str) -> None:

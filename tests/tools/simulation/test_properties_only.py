@@ -84,7 +84,9 @@ def test_the_option_is_not_for_a_one_file_server(say):
 # Other variants
 
 HARMLESS = {
-    "all servers must store an entry": Edit(*MAJORITY, "min(state.match_index[each] for each in state.servers)"),
+    "all servers must store an entry": Edit(
+        *MAJORITY, "min(state.match_index[each] for each in state.configuration.servers)"
+    ),
     "a candidate accepts entries": SAFE["a candidate accepts entries without giving up its election"],
     "a leader keeps its votes": Edit("election.become_leader", "    state.votes = {}\n", ""),
     "commit_index may fall, as in Figure 2": Edit(

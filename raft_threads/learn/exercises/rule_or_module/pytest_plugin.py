@@ -44,7 +44,6 @@ def pytest_configure(config: Any) -> None:
     import pytest  # other modules import this one in a Python that has no pytest
 
     directory = config.getoption("--written")
-    add_earlier_fields_to_state()
     exercise = exercise_in(directory)
     path = str(directory / exercise.path)
     runs_servers = not all(argument.startswith("tests/paper") for argument in config.args)
@@ -144,6 +143,7 @@ class WrittenFunctions:
         Execute the learner's whole file in our module, so that all that they have added is there: a logger, a
         decorator, a counter. Then give each name that the module had its former value again.
         """
+        add_earlier_fields_to_state()
         path = directory / exercise.path
         text = with_todays_imports(read_source(path))
         missing = missing_in(functions_in(text), exercise.functions)

@@ -10,6 +10,7 @@ from typing import Optional
 
 from raft_threads.cli.hints import hint, page
 from raft_threads.cli.paragraphs import wrapped
+from raft_threads.learn.exercises.earlier_folders import add_earlier_fields_to_state
 from raft_threads.learn.exercises.exercise import (
     NOTE,
     PROJECT,
@@ -138,6 +139,7 @@ def check(path: Path) -> bool:
         print(f"Not written yet: {len(missing)} of {len(DOCSTRINGS)}. A server needs all of them to run:")
         print_places(path, missing)
         return False
+    add_earlier_fields_to_state()
     print(f"Simulating {path} with {len(SEEDS)} seeds.", flush=True)
     try:
         seed, report = first_failure(path, SEEDS)
