@@ -237,28 +237,40 @@ def _event() -> str:
     return next((name for name in callers if name.startswith(("user_", "dispatch_"))), "")
 
 
-def _is_work(frame: Optional[FrameType]) -> bool:
-    if frame is None or frame.f_code.co_name.startswith("<"):
+def _is_work(frame: FrameType) -> bool:
+    """Return whether `s` shows this call of a function. The first table that lists the function decides."""
+    if frame.f_code.co_name.startswith("<"):  # a lambda or a comprehension
         return False
-    module = _module_of(frame)
     if _is_in(OWN_WORK, frame):
-        return module != "server.disk_thread" or _has_something_to_save(frame)
+        return _module_of(frame) != "server.disk_thread" or _has_something_to_save(frame)
     if _is_in(_TAKE_THE_LOCK, frame) or _is_in_a_one_file_server(frame):
         return True
     caller = next((each for each in stack_of(frame.f_back) if not _only_passes_calls_on(each)), None)
+    if caller is None:
+        return False
     if _is_in(SLEEP_AND_WAKE, frame):
-        return caller is not None and caller.f_code.co_name != "end"  # a thread that only stops is not worth it
-    name = f"{module}.{frame.f_code.co_name}"
-    if name in CONDITIONS and caller is not None:
-        if _is_in_a_server(caller):
-            return not any(map(_only_looks, stack_of(caller))) and matters(name, frame)
-        if module not in RULES:  # a rule asks the configuration for a majority
-            return _is_work(caller) and matters(name, frame)
-    if not (_is_users(frame) or (module in RULES and frame.f_code.co_name != "__init__")):
+        return caller.f_code.co_name != "end"  # a thread that only stops is not worth it
+    if _name_of(frame) in CONDITIONS:
+        return _decides_something(frame, caller)
+    return _is_called_for_work(frame, caller)
+
+
+def _decides_something(frame: FrameType, caller: FrameType) -> bool:
+    """Return whether `s` shows this call of a function that has a condition in `when_a_call_matters.py`."""
+    if _is_in_a_server(caller):
+        return not any(map(_only_looks, stack_of(caller))) and matters(_name_of(frame), frame)
+    if _module_of(frame) not in RULES:  # a rule asks the configuration for a majority
+        return _is_work(caller) and matters(_name_of(frame), frame)
+    return _is_called_for_work(frame, caller)  # another rule or a test calls it, so it is like any rule
+
+
+def _is_called_for_work(frame: FrameType, caller: FrameType) -> bool:
+    """Return whether `frame` is a rule or the user's code, and `s` shows the function that has called it."""
+    if _is_in(_TAKE_THE_LOCK, caller) or _counts_nothing(caller):
         return False
-    if caller is None or _is_in(_TAKE_THE_LOCK, caller) or _counts_nothing(caller):
-        return False
-    return _is_work(caller) or (module in RULES and _is_script(caller))
+    if _module_of(frame) in RULES:
+        return frame.f_code.co_name != "__init__" and (_is_work(caller) or _is_script(caller))
+    return _is_users(frame) and _is_work(caller)
 
 
 def _is_in_a_one_file_server(frame: FrameType) -> bool:
@@ -339,6 +351,10 @@ def _module_of(frame: FrameType) -> str:
     """Return a name like `server.node`; nothing for a module that is not ours."""
     package, _, module = str(frame.f_globals.get("__name__")).partition(".")
     return module if package == "raft_threads" else ""
+
+
+def _name_of(frame: FrameType) -> str:
+    return f"{_module_of(frame)}.{frame.f_code.co_name}"
 
 
 def _is_users(frame: FrameType) -> bool:
