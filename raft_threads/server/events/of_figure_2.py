@@ -130,7 +130,7 @@ class VoteDenied(Event):
             return f"its own log is more up-to-date than {self.candidate}'s", "§5.4.1", "F2.RequestVote.2.2"
         if mine.leader_id is not None:  # it has ignored a candidate of its own term, which looks like a denial
             return f"it heard from leader {mine.leader_id} less than an election timeout ago", "§6", "S6.12"
-        return f"it was added later, and {self.candidate}'s log ends before that", "not in the paper", ""
+        return "no rule of Figure 2 explains that", "§5.2", ""
 
 
 @dataclass(frozen=True)

@@ -89,6 +89,7 @@ def test_its_elections_are_reported_again_once_it_gets_an_answer() -> None:
         (3, {"voted_for": "n3"}, "it has already voted for n3, and a server has one vote per term (§5.2)"),
         (3, {"last_log_index": 1, "last_log_term": 1}, "its own log is more up-to-date than n2's (§5.4.1)"),
         (3, {"leader_id": "n3"}, "it heard from leader n3 less than an election timeout ago (§6)"),
+        (3, {}, "no rule of Figure 2 explains that (§5.2)"),
     ],
 )
 def test_a_denied_vote_comes_with_its_reason_and_section(request_term, mine, reason) -> None:
