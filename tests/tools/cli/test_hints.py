@@ -213,12 +213,16 @@ def test_every_command_that_we_suggest_runs(how: str, tmp_path: Path) -> None:
         assert process.returncode == 0 or is_not_written_yet or " step " in line and "(Pdb)" in printed, (line, printed)
 
 
+# Taken before the tests get an empty home directory: pip may find its index only through the reader's.
+FOR_PIP = dict(os.environ)
+
+
 def install_wheel(folder: Path) -> Path:
     """Install the project in a new virtual environment, and return the directory with its programs."""
     source, programs = folder / "source", folder / "venv" / "bin"
     shutil.copytree(ROOT, source, ignore=shutil.ignore_patterns(".*", "build", "tests", "*.egg-info"))
     subprocess.run([sys.executable, "-m", "venv", programs.parent], check=True)
-    subprocess.run([programs / "pip", "install", "-q", source], check=True)
+    subprocess.run([programs / "pip", "install", "-q", source], check=True, env=FOR_PIP)
     shutil.rmtree(source)
     return programs
 
