@@ -27,7 +27,9 @@ RELEASED = Path(__file__).resolve().parent.parent / "released"
 BEFORE_A_SNAPSHOT, FORMAT_2, FORMAT_3 = "format-2-before-a-snapshot", "format-2", "format-3"
 # Release 0.4.0 wrote this one. Later releases write the same bytes, except for the cluster's random id and the port.
 WITH_ONE_SERVER = "format-3-with-one-server"
-DIRECTORIES = [BEFORE_A_SNAPSHOT, FORMAT_2, FORMAT_3, WITH_ONE_SERVER]
+# Release 0.9.0 wrote this one, after n2 was added and removed.
+WITH_DIRECTORIES = "format-3-with-directories"
+DIRECTORIES = [BEFORE_A_SNAPSHOT, FORMAT_2, FORMAT_3, WITH_ONE_SERVER, WITH_DIRECTORIES]
 # Each directory's keys and values, and commands that its sessions remember: client, command, answer.
 FIRST_ITEMS = {"colour": "blue", "counter": "3"}
 FIRST_ANSWERS = [(4, increment_command("counter", 3), b'{"ok":true,"value":"3"}')]
@@ -62,7 +64,7 @@ def test_term_vote_and_every_entry_are_there(name: str, tmp_path: Path) -> None:
         storage, saved = opened(directory)
         storage.close()
         assert {"current_term": saved.current_term, "voted_for": saved.voted_for} == saved_state
-        assert list(saved.entries) == [LogEntry.from_line(line) for line in lines] and len(lines) >= 5
+        assert list(saved.entries) == [LogEntry.from_line(line) for line in lines] and len(lines) >= 4
         assert (saved.start is not None) == (name != BEFORE_A_SNAPSHOT) and not saved.notes
 
 
@@ -73,6 +75,7 @@ def test_term_vote_and_every_entry_are_there(name: str, tmp_path: Path) -> None:
         (FORMAT_2, ITEMS, ANSWERS),
         (FORMAT_3, ITEMS, ANSWERS),
         (WITH_ONE_SERVER, LATER_ITEMS, LATER_ANSWERS),
+        (WITH_DIRECTORIES, FIRST_ITEMS, [(8, *FIRST_ANSWERS[0][1:])]),
     ],
 )
 def test_its_server_has_every_key_and_session_and_goes_on_to_serve(
@@ -112,6 +115,14 @@ def test_this_version_writes_the_same_bytes_as_the_released_one(tmp_path: Path) 
         closing.close()
     for path in (RELEASED / FORMAT_3).glob("[!.]*"):
         assert (tmp_path / "new" / path.name).read_bytes() == path.read_bytes(), path.name
+
+
+def test_a_released_list_of_directories_keeps_every_id_and_its_bytes(tmp_path: Path) -> None:
+    released = (RELEASED / WITH_DIRECTORIES / "directories").read_bytes()
+    with KeyValueServer("n1", free_addresses("n1"), copy_of(WITH_DIRECTORIES, tmp_path), timing=NEVER) as server:
+        known = server.node.monitor.storage.directory_ids.known
+    assert known.keys() == {"n1", "n2"}
+    assert format_object(known) == (server.directory / "directories").read_bytes() == released
 
 
 def test_the_records_in_a_released_trace_are_read_and_written_as_then() -> None:
