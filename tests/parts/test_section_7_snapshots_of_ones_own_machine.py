@@ -26,7 +26,15 @@ def does_nothing(self, *arguments):
     pass
 
 
+def skeleton(self, *arguments):
+    records = list()
+    print("to do")
+    return records
+
+
 WITHOUT_SNAPSHOTS = {
+    "capture is a skeleton": lambda: counter_with(capture=skeleton),
+    "restore is a skeleton": lambda: counter_with(restore=skeleton),
     "no methods": lambda: type("Mine", (), {"total": 0, "apply": Counter.apply, "query": Counter.query})(),
     "capture returns []": lambda: counter_with(capture=lambda self: []),
     "capture says pass": lambda: counter_with(capture=does_nothing),
@@ -34,7 +42,7 @@ WITHOUT_SNAPSHOTS = {
     "restore says pass": lambda: counter_with(restore=does_nothing),
     "restore is not written": lambda: counter_with(restore=not_written),
     "restore says pass, and the state is empty": lambda: counter_with(
-        capture=lambda self: iter(()), restore=does_nothing
+        capture=lambda self: LazyRecords([]), restore=does_nothing
     ),
     "capture fails": lambda: counter_with(capture=lambda self: self.rows),
 }
@@ -53,6 +61,8 @@ def test_a_machine_without_snapshots_keeps_its_log_however_many_entries_it_has(t
 
 
 STUBS = {
+    "capture is a skeleton": "Mine.capture is only a stub",
+    "restore is a skeleton": "Mine.restore is only a stub",
     "no methods": "Mine has no capture or restore",
     "capture returns []": "Mine.capture is only a stub",
     "capture says pass": "Mine.capture is only a stub",
@@ -193,7 +203,7 @@ def test_a_capture_runs_no_other_code_of_the_machine():
             return self.newest
 
         def capture(self):
-            return iter([b"0"])
+            return iter([b"%d" % self.total])
 
     assert list(CheckedMachine(Mine()).capture()) == [b"0"]
 

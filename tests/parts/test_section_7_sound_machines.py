@@ -93,6 +93,10 @@ class StubForCheck(Jobs):
         raise NotImplementedError
 
 
+class HasAFieldNamedCheck(Jobs):
+    check = False
+
+
 class Large(Jobs):
     reads_records_once = True
 
@@ -131,7 +135,7 @@ class InSqlite:
 
 
 SOUND = [Jobs, OneRecordOfJson, OnePickle, HeaderAndRows, ASet, InSqlite]
-SOUND += [ChecksFirst, ChecksFirstAndReadsBatches, StubForCheck, Large]
+SOUND += [ChecksFirst, ChecksFirstAndReadsBatches, StubForCheck, HasAFieldNamedCheck, Large]
 EACH_MACHINE = pytest.mark.parametrize("machine", SOUND)
 # The commands after `+old`, and the jobs that are left.
 EACH_STATE = pytest.mark.parametrize(

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import builtins
 import dis
+import inspect
 import logging
 import math
 import os
@@ -69,7 +71,7 @@ class RecordList(list[bytes]):
 def _lacks(machine: StateMachine, name: str) -> bool:
     """Return whether a method is missing. Those of StateMachine do nothing, so they don't count."""
     method = getattr(machine, name, None)
-    return method is None or getattr(method, "__func__", method) is getattr(StateMachine, name, None)
+    return not callable(method) or getattr(method, "__func__", method) is getattr(StateMachine, name, None)
 
 
 def _reads_once(machine: StateMachine, method: str) -> bool:
@@ -82,11 +84,16 @@ def _reads_once(machine: StateMachine, method: str) -> bool:
 
 
 def _is_stub(method: Any) -> bool:
-    """Return whether `method` is like `pass`, `return []` or `raise NotImplementedError`: it uses no other name."""
+    """Return whether `method` is like `pass` or `return []`: it uses no argument, and no global name but Python's."""
     code = getattr(method, "__code__", None)
-    if code is None or {*code.co_names, *code.co_freevars, *code.co_cellvars} - {"NotImplementedError"}:
+    if code is None or code.co_freevars or code.co_cellvars:
         return False
-    return not any("LOAD_FAST" in instruction.opname for instruction in dis.get_instructions(code))  # an argument
+    steps = list(dis.get_instructions(code))
+    arguments = code.co_varnames[: code.co_argcount + bool(code.co_flags & inspect.CO_VARARGS)]
+    # Since Python 3.13, one step may load two variables.
+    loaded = {name for step in steps if "LOAD_FAST" in step.opname for name in step.argrepr.split(", ")}
+    outside = {step.argval for step in steps if step.opname in ("LOAD_GLOBAL", "IMPORT_NAME")}
+    return loaded.isdisjoint(arguments) and outside <= vars(builtins).keys()
 
 
 class CheckedMachine:
