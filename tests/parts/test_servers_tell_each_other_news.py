@@ -181,7 +181,7 @@ def n5_meets_a_mistyped_n2(servers):
     wait_until(lambda: all(len(servers.heard_of(name)) == 4 for name in FIVE[:4]), "they don't hear of each other")
     servers.stop(*FIVE[:4])
     servers.start("n2", FIVE, "typo")
-    servers.start("n5", FIVE).node.expire_election_timer()
+    servers.start("n5", FIVE).node.expire_election_timer(ordinary=True)  # a Pre-Vote, so it stays in term 0
     wait_until(lambda: "n2" in servers.heard_of("n5"), "n5 does not hear of n2")
     servers.stop("n2", "n5")
     for name in FIVE:

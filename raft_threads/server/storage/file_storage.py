@@ -164,8 +164,8 @@ class FileStorage:
             if self._directory.has("directories"):
                 self.directory_ids.load(self._contents("directories"))
             else:
-                # In term 0, it has promised nothing. So it may be mistyped, even if an earlier start has made it.
-                self.directory_ids.begin(self._current_term > 0, members)
+                # A first start that is killed before this line leaves `server`, but neither an identity nor a term.
+                self.directory_ids.begin(self._owner.identity is not None or self._current_term > 0, members)
         except BadLine as error:
             raise StorageError(f"{path} is damaged (line 1: {error}); {RESTORE_OR_REJOIN}") from error
         except OSError as error:
