@@ -27,7 +27,7 @@ EMPTY_IF_NEW = (
 # For files that are missing while the server runs. Open files follow a rename, so they have every write.
 MOVE_BACK = (
     "if it, or a folder above it, was only renamed within one file system, and nothing has taken its place, no write "
-    "is lost: move it back, or pass its new path as --data-dir, before you start any server. Otherwise the server "
+    "is lost: move it back, or pass its new path as --data-dir, before you start a server again. Otherwise it "
     f"needs a new id: see {SECTION_ON_REPLACING}"
 )
 # The old directory remembers --join, and the other servers remember that directory. A server that lists only itself

@@ -30,7 +30,7 @@ def said_to(monkeypatch, capsys):
     "script, reason",
     [
         (f"cut 1{A_WHILE}heal\n", r"n1's reply to its heartbeat carries this newer term \(§5.1\)"),
-        ("timeout 1\n", r"n1's RequestVote carries this newer term \(§5.1\)"),
+        (f"put x 1{A_WHILE}timeout 1\n", r"n1's RequestVote carries this newer term \(§5.1\)"),
         ("remove leader\n", r"C_new is committed, and does not include it \(§6\)"),
     ],
     ids=["a reply", "a request", "its removal"],

@@ -214,8 +214,8 @@ def test_a_new_log_line_leaves_the_run_of_a_seed_as_it_was():
         (ELECTS, "while time.monotonic() < 5: pass", "line 59: this loop never waits"),
         ("run_elections, daemon=", "run_elections, deamon=", "line 47: TypeError: "),
         ("target=self.run_elections", "self.run_elections", "line 47: AssertionError: group argument must be None"),
-        ("import json", "import jsno", "line 11: ModuleNotFoundError"),
-        ("TIMING = ", "sys.exit(3); TIMING = ", "line 30: SystemExit: 3"),
+        ("import json", "import jsno", "line 10: ModuleNotFoundError"),
+        ("TIMING = ", "sys.exit(3); TIMING = ", "line 29: SystemExit: 3"),
         ("PORTS = ", "ADDRESSES = ", "it must define `Server(name)`, and `PORTS`"),
         (
             "Thread(target=self.serve_forever, daemon=True).start()",

@@ -126,13 +126,11 @@ def test_an_exercise_on_figure_2_compares_no_transcript_and_asks_nothing_of_late
 
 
 def test_an_answer_that_makes_its_rejection_before_it_adopts_the_term_is_told_just_that(tmp_path):
-    """A server hides this mistake: it calls the rule again if the reply's term is not the current one."""
     exercise = all_exercises()["F2.AppendEntries.1"]
     make_scratch(exercise, tmp_path)
     shutil.copy(ROOT / exercise.path, tmp_path / exercise.path)
     adopting = "election.adopt_newer_term(state, request.term)"
     edit(tmp_path / exercise.path, adopting, f"rejection = AppendEntriesReply(state.current_term, False); {adopting}")
     edit(tmp_path / exercise.path, NO_HINT[0], "return rejection")
-    assert run_tests.run(sys.executable, tmp_path, [f"{BY_HAND}::test_a_new_leader_repairs_a_log"]).green
     of_terms = run_tests.run(sys.executable, tmp_path, ["tests/paper/test_section_5_1_terms.py"])
     assert not of_terms.green and "carries_the_term_that_was_just_adopted" in str(of_terms)

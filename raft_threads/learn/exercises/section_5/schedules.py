@@ -205,15 +205,16 @@ def an_acknowledgement_arrives_late(cluster: DirectedCluster) -> str:
     sends another entry 3 to n4 alone. Then n2's acknowledgement arrives. n1 is isolated, and n5 runs for election."""
     cluster.hold("n2", "n1", kind=AppendEntriesReply)
     cluster.begin("n1")
-    cluster.connect_only("n1", "n2")
+    cluster.hold("n1", *FIVE[2:], kind=AppendEntries)  # n1 would wait for a lost request as long as for n2's reply
     for command in (b"replaced", b"replaced, too"):
         cluster.propose(command, via="n1")
     cluster.network.release("n2", "n1", 0)  # so n1 sends both at once
     cluster.reach("n2", last_index=3)
-    cluster.heal()
     cluster.hold("n3", "n2", kind=AppendEntries)
     cluster.start_election("n3")
     cluster.run_until(lambda: cluster.terms_of("n1") == [1, 2], "n1 gets n3's entry 2")
+    for server in FIVE[2:]:
+        cluster.network.release("n1", server)
     cluster.hold("n1", "n2", "n3", "n5", kind=AppendEntries)
     cluster.start_election("n1", seconds=0.3)
     cluster.reach("n4", last_index=3)

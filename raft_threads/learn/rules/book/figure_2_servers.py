@@ -78,6 +78,7 @@ def a_leader_learns_of_a_newer_term(cluster: DirectedCluster) -> str:
     cluster.begin("n1")
     cluster.hold("n1", "n2", kind=AppendEntries)
     cluster.start_election("n2")
+    cluster.run_until(lambda: cluster.state("n1").current_term == 2, "n1 learns of term 2")
     return "n1 stepped down, and n2 is the only leader of term 2."
 
 
