@@ -99,47 +99,71 @@ class Engine:
         """Play a run with the settings `run` and these `acts` up to the time `to`; return the moments after `known`.
 
         It may not get that far at once: ask again then. With `stop` it ends at the next event, or message. With `anew`,
-        a cluster of one's own begins again. With `far`, answers may take longer.
+        a cluster of one's own begins again. With `far`, answers may take longer. While one `window` plays, another one
+        must `take` the cluster from it.
         """
-        asked_at = time.monotonic()
-        if window != self._window and not take and asked_at < self._asked_at + RECENTLY:
+        if not self._give_cluster_to(window, take):
             return {"elsewhere": True}
-        self._window, self._asked_at = window, asked_at
         settings = settings_from(run)
         if settings.play == "trace":
-            if not self._trace:
-                raise BadQuestion("this lab was started without a trace")
-            return part_of(self._trace, known, recorded=True)
-        if anew and self._run is not None and not self._run.is_over:
-            self.close()
-        present = self._run_with(settings, acts)
-        told, before = present.moments.told, len(present.moments.told)
-        deadline = time.monotonic() + (LONG_PATIENCE if far else PATIENCE)
-        stride = SMALL_STRIDE if stop else STRIDE
-        while time.monotonic() < deadline and not present.is_over:
-            next_act = acts[len(present.acts)] if len(present.acts) < len(acts) else None
-            target = to if next_act is None else next_act[0]
-            if present.now < target:
-                present.go_to(min(target, present.now + stride))
-            elif next_act is not None:
-                present.act(*next_act[1:])
-                present.acts[-1] = next_act  # without a rule, a figure may be taken over after the time of an act
-            else:
-                break
-            if next_act is None and stop and any(STOPS[stop] in moment for moment in told[before:]):
-                break
-        return part_of(told, known, recorded=present.is_over, now=present.now)
+            return self._part_of_the_trace(known)
+        present = self._run_with(settings, acts, anew)
+        _play_on(present, acts, to, stop, deadline=time.monotonic() + (LONG_PATIENCE if far else PATIENCE))
+        return part_of(present.moments.told, known, recorded=present.is_over, now=present.now)
 
-    def _run_with(self, settings: Settings, acts: list[list[Any]]) -> Run:
-        """Return the present run if its settings are these, and its acts the first of these; else a new one."""
+    def _give_cluster_to(self, window: str, take: bool) -> bool:
+        """Note that `window` is playing, unless another one is. Return whether `window` has the cluster."""
+        now = time.monotonic()
+        is_free = window == self._window or now >= self._asked_at + RECENTLY
+        if not (is_free or take):
+            return False
+        self._window, self._asked_at = window, now
+        return True
+
+    def _part_of_the_trace(self, known: int) -> dict[str, Any]:
+        if not self._trace:
+            raise BadQuestion("this lab was started without a trace")
+        return part_of(self._trace, known, recorded=True)
+
+    def _run_with(self, settings: Settings, acts: list[list[Any]], anew: bool) -> Run:
+        """Return the present run if it can go on to these `acts`; else a new one, because a run can't go back."""
         present = self._run
-        if present is not None and present.settings == settings:
-            done = len(present.acts)
-            if present.acts == acts[:done] and (done == len(acts) or acts[done][0] >= present.now):
+        if present is not None and present.settings == settings and _leads_to(present, acts):
+            if present.is_over or not anew:  # a figure would only play to the same end again
                 return present
         self.close()
         self._run = Run(settings)
         return self._run
+
+
+def _leads_to(run: Run, acts: list[list[Any]]) -> bool:
+    """Return whether the acts of `run` are the first of `acts`, and it isn't too late for the next one."""
+    done, to_do = acts[: len(run.acts)], acts[len(run.acts) :]
+    return run.acts == done and (not to_do or to_do[0][0] >= run.now)
+
+
+def _play_on(run: Run, acts: list[list[Any]], to: int, stop: Optional[str], deadline: float) -> None:
+    """Do the `acts` that are still to do, each at its time. Then play up to the time `to`, or to the next `stop`.
+
+    At the `deadline`, which is on the real clock, leave the rest to the next question.
+    """
+    before = len(run.moments.told)
+    stride = SMALL_STRIDE if stop else STRIDE
+
+    def can_go_on() -> bool:
+        return time.monotonic() < deadline and not run.is_over
+
+    while len(run.acts) < len(acts) and can_go_on():
+        act = acts[len(run.acts)]
+        if run.now < act[0]:
+            run.go_to(min(act[0], run.now + stride))
+        else:
+            run.act(*act[1:])
+            run.acts[-1] = act  # without a rule, a figure may be taken over after the time of an act
+    while run.now < to and can_go_on():
+        run.go_to(min(to, run.now + stride))
+        if stop and any(STOPS[stop] in moment for moment in run.moments.told[before:]):
+            return
 
 
 def part_of(told: Sequence[Moment], known: int, recorded: bool, now: int = 0) -> dict[str, Any]:
