@@ -222,6 +222,22 @@ class Moments:
         return shown(self._stores[server].items)
 
 
+def servers_after(told: Sequence[Moment]) -> dict[str, dict[str, Any]]:
+    """Return the values of each server as the page has them after `told`. Its `log` has term and command by index."""
+    servers: dict[str, dict[str, Any]] = {}
+    for moment in told:
+        if "again" in moment:
+            servers = {}
+        if "s" in moment:
+            server = servers.setdefault(moment["s"], {"log": {}})
+            server.update(moment.get("set", {}))
+            if "log" in moment:
+                first, *entries = moment["log"]
+                kept = {index: entry for index, entry in server["log"].items() if index < first}
+                server["log"] = {**kept, **dict(enumerate(entries, first))}
+    return servers
+
+
 def _change_of_the_log(event: events.Event) -> list[Any]:
     """Return the index from which the page replaces a server's log, and the new entries; nothing if it stays."""
     first_kept = event.state.last_included_index + 1

@@ -10,6 +10,7 @@ from typing import Any, Callable, Optional
 
 from raft_threads.learn.demo.virtual_time import StillShow, StillStage
 from raft_threads.learn.figures import FIGURES
+from raft_threads.learn.lab.captions import Captions
 from raft_threads.learn.lab.losses import tell_of_loss
 from raft_threads.learn.lab.moments import Moments
 from raft_threads.learn.lab.settings import STORIES, Settings
@@ -28,12 +29,23 @@ class TakenOver(BaseException):
 class PageStage(StillStage):
     """Tells the page what a story says. The events speak for themselves."""
 
-    def __init__(self, moments: Moments, settings: Settings, watch: Callable[[SimulatedCluster], Watcher]) -> None:
-        """Prepare to play what `settings` name. `watch` gets each cluster before it starts."""
+    def __init__(
+        self,
+        moments: Moments,
+        settings: Settings,
+        watch: Callable[[SimulatedCluster], Watcher],
+        captions: Optional[Captions],
+    ) -> None:
+        """Prepare to play what `settings` name. `watch` gets each cluster before it starts.
+
+        If the run lacks a rule, `captions` take the place of the story's own words.
+        """
         super().__init__("fast", io.StringIO())
         self._moments = moments
         self._settings = settings
         self._watch = watch
+        self._captions = captions
+        self._remarks = 0
         self._watcher: Optional[Watcher] = None
         # The first heading comes before the cluster, and the page can't show a time without one.
         self._heading: Optional[tuple[str, str]] = None
@@ -73,7 +85,7 @@ class PageStage(StillStage):
         self._end_if_taken_over()
         super().start(cluster, rules)
         if self._heading is not None:
-            self._tell_of_scene(*self._heading)
+            self._tell_of_heading(*self._heading)
         return cluster
 
     def stop(self) -> None:
@@ -121,24 +133,35 @@ class PageStage(StillStage):
         """Tell of a figure's scene. The page draws its own picture."""
         assert self._watcher is not None
         self._watcher.tell_of_states()
-        self._tell_of_scene(title, look)
+        notes, self._notes = self._notes, None
+        if self._captions is None:
+            self._tell_of_scene(title=title, text=look, notes=notes)
+        else:
+            self._tell_of_scene(**self._captions.of_scene(self._scenes, self._moments.told, notes))
 
     def scene(self, title: str, section: str, text: str = "") -> None:
         """Tell of a heading, or keep it until there is a cluster."""
         self._heading = title, f"{text} Read {section}.".lstrip()
         if self._watcher is not None:
-            self._tell_of_scene(*self._heading)
+            self._tell_of_heading(*self._heading)
 
-    def _tell_of_scene(self, title: str, text: str) -> None:
-        self._tell(scene=self._scenes, title=title, text=text, notes=self._notes)
-        self._notes = None
+    def _tell_of_heading(self, title: str, text: str) -> None:
+        if self._captions is None:
+            self._tell_of_scene(title=title, text=text, notes=None)
+        else:
+            self._tell_of_scene(**self._captions.of_heading(self._scenes))
+
+    def _tell_of_scene(self, **caption: Any) -> None:
+        self._tell(scene=self._scenes, **caption)
         if self._scenes == self._settings.scene:
             raise TakenOver
         self._scenes += 1
 
     def say(self, text: str) -> None:
         """Tell what the scenario explains in the middle of a scene."""
-        self._tell(Words(text.rstrip("."), "", "", 2))
+        what = text.rstrip(".") if self._captions is None else self._captions.of_remark(self._remarks)
+        self._tell(Words(what, "", "", 2), remark=True)
+        self._remarks += 1
 
     def check(self, what: str, holds: bool) -> None:
         """Tell the result of a check."""

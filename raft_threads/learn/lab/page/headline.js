@@ -59,8 +59,9 @@ export class Headline {
     if (question) return say("question", ...question);
     if (lost && lost.t >= (event?.t ?? 0) - 1) return say("loss", `${lost.what}.`, lost.why);
     if (scene && scene.index >= (event?.index ?? 0)) {
-      // The picture doesn't show yet what a story's heading says. The heading of a rule's run says so itself.
-      const isAhead = story.announces && scene.t < frontier && !run.play?.startsWith("break");
+      // The picture doesn't show yet what a story's heading says. The heading of a rule's run says so itself. Without a rule,
+      // it may never come true.
+      const isAhead = story.announces && scene.t < frontier && !run.play?.startsWith("break") && !run.without;
       return say("scene", `${isAhead ? "Next: " : ""}${scene.title.replace(/[^?!]$/, "$&.")}`, scene.text);
     }
     return event ? say("event", `${sentence(event)}.`, event.why) : say("event", "", "");

@@ -1,0 +1,115 @@
+"""What a figure or a story says in a run that lacks a rule.
+
+Its words were written for the run with that rule, and we can't know which of them still hold. So they are only quoted,
+as words about that run. All that is said of the run on screen comes from comparing the two runs.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from itertools import zip_longest
+from typing import Any, Optional
+
+from raft_threads.learn.lab.moments import Moment, servers_after
+from raft_threads.server.events.sentences import listed
+
+# What is not a part of what has happened: our comments, and a client's timeout, which is shorter without a rule.
+NOT_COMPARED = ("why", "rule", "read", "title", "text", "notes", "timeout")
+# What the paper calls a scene. The page's time line shows it.
+LETTER = re.compile(r"((After )?\([a-z]\):? )?")
+# So many fit into a caption.
+MOST_DIFFERENCES = 3
+
+
+class Captions:
+    """The words for a run `without` a rule. `planned` has the moments of the same figure or story with the rule."""
+
+    def __init__(self, planned: Sequence[Moment], without: str) -> None:
+        self._planned = planned
+        self._without = without
+
+    def of_scene(self, number: int, told: Sequence[Moment], notes: Any) -> Moment:
+        """Return the title, text and notes for a figure's scene, which shows what has happened in `told`."""
+        end = self._place_of(number)
+        planned, title, text = self._planned[:end], self._planned[end]["title"], self._planned[end]["text"]
+        if _what_happens(told) == _what_happens(planned):
+            # Even so, the text may conclude something that only the rule guarantees.
+            text = f"Leaving out {self._without} has changed nothing so far. With that rule: {text}"
+            return {"title": title, "text": text, "notes": notes}
+        letter = LETTER.findall(title)[0][0]
+        with_the_rule = f"With the rule: {title.removeprefix(letter)}."
+        if differences := _differences(told, planned):  # the text would contradict the picture below it
+            sentences = [*differences[:MOST_DIFFERENCES], with_the_rule]
+        else:
+            sentences = [_other_way(told, planned), with_the_rule, text]
+        title = f"{letter}Without {self._without}, the run differs from the figure"
+        return {"title": title, "text": " ".join(sentences), "notes": None}
+
+    def of_heading(self, number: int) -> Moment:
+        """Return the title and text for a story's heading, which announces what is still to happen."""
+        planned = self._planned[self._place_of(number)]
+        return {
+            "title": f"With {self._without}: {planned['title']}",
+            "text": f"{planned['text']} This run lacks that rule, so it may go differently.",
+            "notes": None,
+        }
+
+    def of_remark(self, number: int) -> str:
+        """Return what a story explains in the middle of a scene. `number` counts its remarks."""
+        remarks = [moment["what"] for moment in self._planned if "remark" in moment]
+        return f"With {self._without}: {remarks[number]}"
+
+    def _place_of(self, scene: int) -> int:
+        return next(place for place, moment in enumerate(self._planned) if moment.get("scene") == scene)
+
+
+def _what_happens(told: Sequence[Moment]) -> list[Moment]:
+    """Return every change of a server, every message and every event, with their times."""
+
+    def compared(record: dict[str, Any]) -> dict[str, Any]:
+        return {name: value for name, value in record.items() if name not in NOT_COMPARED}
+
+    return [{**compared(moment), "fields": compared(moment.get("fields", {}))} for moment in told]
+
+
+def _differences(told: Sequence[Moment], planned: Sequence[Moment]) -> list[str]:
+    """Return a sentence for each way in which the picture is not the planned one."""
+    ours, theirs = servers_after(told), servers_after(planned)
+    alike: dict[tuple[int, str, str, str], list[str]] = {}
+    for server in sorted(ours.keys() & theirs.keys()):
+        for rank, ((name, value), (_, expected)) in enumerate(zip(_facts(ours[server]), _facts(theirs[server]))):
+            if value != expected:
+                alike.setdefault((rank, name, value, expected), []).append(server)
+    return [
+        f"On {listed(servers)}, {name} is {value}, and not {expected}."
+        for (_, name, value, expected), servers in sorted(alike.items())
+    ]
+
+
+def _facts(server: dict[str, Any]) -> Iterator[tuple[str, str]]:
+    """Yield what the picture shows of a server, the most telling first."""
+    entries = [(index, term) for index, (term, _) in server["log"].items() if index > server["start"]]
+    yield "the role", server["role"]
+    yield "commitIndex", str(server["commit"])
+    yield "the state machine", " ".join(f"{key}={value}" for key, value in server["store"].items()) or "empty"
+    yield "the last entry", "{} of term {}".format(*max(entries)) if entries else "missing"
+    yield "the snapshot", f"up to entry {server['start']}" if server["start"] else "missing"
+    yield "currentTerm", str(server["term"])
+    yield "votedFor", server["vote"] or "null"
+
+
+def _other_way(told: Sequence[Moment], planned: Sequence[Moment]) -> str:
+    """Return how two runs differ whose servers have ended up alike."""
+    for ours, theirs in zip_longest(_events(told), _events(planned)):
+        if ours != theirs:
+            return f"It first differed with {_quoted(ours)} in place of {_quoted(theirs)}."
+    return "Its events are the same, but not all of its messages, times and variables."
+
+
+def _events(told: Sequence[Moment]) -> list[str]:
+    return [f"{moment.get('s', '')} {moment['what']}".lstrip() for moment in told if "what" in moment]
+
+
+def _quoted(event: Optional[str]) -> str:
+    return f"“{event}”" if event else "no event"
