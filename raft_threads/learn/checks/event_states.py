@@ -8,7 +8,7 @@ from typing import Any, Callable, Optional
 from raft_threads.configuration import Configuration, parse_configuration
 from raft_threads.learn.checks.properties import SERVER_STATE, InvariantViolation
 from raft_threads.learn.checks.states import Disk, Entry, ServerState, Sets
-from raft_threads.log import CONFIGURATION, LogEntry, SnapshotMetadata
+from raft_threads.log import CONFIGURATION, NO_OP, LogEntry, SnapshotMetadata
 from raft_threads.messages import (
     AppendEntries,
     AppendEntriesReply,
@@ -30,6 +30,11 @@ AFTER_A_STEP = frozenset({events.MessageSent, events.ReplySent, events.CommitAdv
 def sets_of(configuration: Configuration) -> Sets:
     """Return the sets of which a majority is needed (§6)."""
     return tuple(frozenset(member.id for member in members) for members in member_sets(configuration))
+
+
+def _contents(entry: LogEntry) -> tuple[str, bytes]:
+    """Return what tells entries apart. For Fig. 3 a no-op is blank (§8), although the first holds the cluster's id."""
+    return entry.kind, b"" if entry.kind == NO_OP else entry.command
 
 
 class StatesOfEvents:
@@ -87,7 +92,7 @@ class StatesOfEvents:
         if restarted or server not in self._disks:
             self._disks[server] = Disk(state.term, state.voted_for, log)
         if type(event) is events.Applied:
-            entry, what = log.at(event.entry.index), (event.entry.kind, event.entry.command)
+            entry, what = log.at(event.entry.index), _contents(event.entry)
             if entry is None or (entry.term, entry.what) != (event.entry.term, what):
                 entry = Entry(event.entry.index, event.entry.term, None, what)
             applied = entry, event.result
@@ -111,7 +116,7 @@ class StatesOfEvents:
 
     def _append(self, log: Entry, entries: Sequence[LogEntry]) -> Entry:
         for entry in entries:
-            log = log.then(entry.term, (entry.kind, entry.command))
+            log = log.then(entry.term, _contents(entry))
             if entry.kind == CONFIGURATION:
                 log.sets = sets_of(parse_configuration(entry.command))
             self._entries[log.index, log.term] = log
