@@ -38,13 +38,15 @@ class Captions:
             text = f"Leaving out {self._without} has changed nothing so far. With that rule: {text}"
             return {"title": title, "text": text, "notes": notes}
         letter = LETTER.findall(title)[0][0]
-        with_the_rule = f"With the rule: {title.removeprefix(letter)}."
-        if differences := _differences(told, planned):  # the text would contradict the picture below it
-            sentences = [*differences[:MOST_DIFFERENCES], with_the_rule]
-        else:
-            sentences = [_other_way(told, planned), with_the_rule, text]
-        title = f"{letter}Without {self._without}, the run differs from the figure"
-        return {"title": title, "text": " ".join(sentences), "notes": None}
+        quote = f"{title.removeprefix(letter)}."
+        differences = _differences(told, planned)[:MOST_DIFFERENCES]
+        if not differences:  # only then does the text fit the picture below it
+            differences, quote = [_other_way(told, planned)], f"{quote} {text}"
+        return {
+            "title": f"{letter}Without {self._without}, the run differs from the figure",
+            "text": " ".join([*differences, f"The figure, which has the rule, says: “{quote}”"]),
+            "notes": None,
+        }
 
     def of_heading(self, number: int) -> Moment:
         """Return the title and text for a story's heading, which announces what is still to happen."""
