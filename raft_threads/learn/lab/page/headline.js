@@ -1,6 +1,6 @@
 // What the headline tells. It follows from the moment on screen; only a notice can stand in its place, and each notice has an end.
 
-import { sentence } from "./state.js";
+import { reason, sentence } from "./state.js";
 
 // How long an event stays while the clock runs, and how long a notice (ms).
 const [READ, READ_A_NOTICE] = [2000, 5000];
@@ -49,12 +49,13 @@ export class Headline {
   // Return `what` happens and `why`, and which `kind` of words those are. `chosen` is an event on screen that the reader asks about.
   // `question` is what the page asks the reader about the picture.
   words(now, { chosen, question } = {}) {
-    const { story, frontier, run } = this.player;
+    const { story, frontier, run, playing, place, question: asked } = this.player;
     const { lost, scene } = story.state;
     const event = this.news(now);
     const say = (kind, what, why) => ({ kind, what, why });
     this.notices = this.notices.filter(({ hasEnded }) => !hasEnded(now));
     if (this.notices.length) return say("notice", ...this.notices.at(-1).words);
+    if (!story.count && (playing || place || asked)) return say("loading", "The run is loading.", "");
     if (chosen) return say("event", `${sentence(chosen)}.`, chosen.why);
     if (question) return say("question", ...question);
     if (lost && lost.t >= (event?.t ?? 0) - 1) return say("loss", `${lost.what}.`, lost.why);
@@ -64,7 +65,7 @@ export class Headline {
       const isAhead = story.announces && scene.t < frontier && !run.play?.startsWith("break") && !run.without;
       return say("scene", `${isAhead ? "Next: " : ""}${scene.title.replace(/[^?!]$/, "$&.")}`, scene.text);
     }
-    return event ? say("event", `${sentence(event)}.`, event.why) : say("event", "", "");
+    return event ? say("event", `${sentence(event)}.`, reason(event)) : say("event", "", "");
   }
 
   // The event to tell. While the clock runs, each stays for a while; but turns of the story come before others, and at once.

@@ -74,6 +74,7 @@ export class Menu {
     const { element } = this;
     const { left, bottom, top } = button.getBoundingClientRect();
     this.button = button;
+    this.servers = this.page.player.story.state.names;
     element.replaceChildren(html("ul", {}, MENUS[button.dataset.menu](this.page)));
     element.hidden = false;
     element.style.left = `${Math.max(8, Math.min(left, innerWidth - element.offsetWidth - 8))}px`;

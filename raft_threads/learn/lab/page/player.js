@@ -87,6 +87,16 @@ export class Player {
     return this.isWhole && this.story.count === this.story.end;
   }
 
+  // Whether the clock stands at the moment in which a property was lost.
+  get isAtLoss() {
+    return !this.playing && this.time <= this.story.state.lost?.t + 1;
+  }
+
+  // The acts up to the moment on screen. After a rewind, `acts` has later ones, too.
+  get actsSoFar() {
+    return this.acts.slice(0, this.story.state.acts);
+  }
+
   // Whether the reader has taken over the cluster of a figure or a story (settings.py).
   get isTakenOver() {
     return this.run.scene != null || this.run.moments != null;
@@ -270,12 +280,15 @@ export class Player {
 
   // Do something to the cluster on screen, and return whether it is done. If not, the run stays as it was.
   act(...act) {
-    return this.inTurn(() => {
-      const refusal = this.whyNoAct();
-      if (!refusal) return this.isInScript ? this.takeOver(act) : this.actOnOwnCluster(act);
-      this.report(refusal);
-      return false;
-    });
+    return this.inTurn(() => this.actNow(act));
+  }
+
+  // The same, for a move whose turn has come.
+  actNow(act) {
+    const refusal = this.objection?.() || this.whyNoAct();
+    if (!refusal) return this.isInScript ? this.takeOver(act) : this.actOnOwnCluster(act);
+    this.report(refusal);
+    return false;
   }
 
   // What to report if there is no cluster to act on. A figure stops its cluster where it fails, and so does a server that loops.
@@ -312,8 +325,7 @@ export class Player {
     const { story, acts: later, isWhole } = this;
     if (story.count < story.end || this.time < this.frontier) {
       const { count } = story;
-      const done = story.moments.slice(0, count).filter((moment) => moment.act).length;
-      const [acts, present] = [later.slice(0, done), Math.round(Math.max(this.time, story.time)) + 1];
+      const [acts, present] = [this.actsSoFar, Math.round(Math.max(this.time, story.time)) + 1];
       // What was known of the future is kept until the cluster is there.
       Object.assign(this, { acts: [...acts, [present, ...act]], isWhole: false });
       const isThere = await this.playTo(present + 1);

@@ -7,7 +7,7 @@ const movesText = (count) => `${count} ${count === 1 ? "move" : "moves"}`;
 export class Puzzle {
   // `all` are those of puzzles.py. `acts` has what the buttons do: begin(run, acts, place), open(number), leaveOut(rule), leave().
   constructor(all, number, acts) {
-    Object.assign(this, { ...all[number], number, count: all.length, following: all[number + 1], acts, progress: { made: 0, done: 0 } });
+    Object.assign(this, { ...all[number], number, count: all.length, following: all[number + 1], acts, progress: { made: 0, done: 0, total: 0 } });
   }
 
   begin() {
@@ -17,6 +17,11 @@ export class Puzzle {
   // Whether the card is true of a run. It is about one rule, which is left out or put back, and counts on the given acts.
   isAbout({ run: { without }, acts }) {
     return (!without || without === this.rule) && String(acts.slice(0, this.given.length)) === String(this.given);
+  }
+
+  // Whether the moment on screen is before one of the given acts.
+  isStillAhead({ actsSoFar }) {
+    return actsSoFar.length < this.given.length;
   }
 
   // The sentences of the events that the reader has seen: those before the first move, then those after each move.
@@ -76,7 +81,7 @@ export class Puzzle {
   }
 
   // Make the next move, at its time: what the reader has done besides would change its effect. Say if that was before.
-  hint({ acts: played, time }) {
+  hint({ actsSoFar: played, time }) {
     const shown = this.moves.slice(0, this.progress.made + 1);
     const hasOthers = played.length - this.given.length >= shown.length;
     const isBefore = time > shown.at(-1).time + 1000;
@@ -86,13 +91,12 @@ export class Puzzle {
   }
 
   draw(player, rule) {
-    const { acts: played, run, story } = player;
+    const { actsSoFar: played, run, story } = player;
     if (story.state.lost) return this.solved(story);
     // While a hint's run is on its way to the page, there are no events to follow.
-    if (!player.place) this.progress = this.follow(player);
-    const { made, done } = this.progress;
-    const total = played.length - this.given.length;
-    const isCertain = made === this.moves.length && String(played) === String(this.actsOf(this.moves));
+    if (!player.place) this.progress = { ...this.follow(player), total: Math.max(0, played.length - this.given.length) };
+    const { made, done, total } = this.progress;
+    const isCertain = made === this.moves.length && String(player.acts) === String(this.actsOf(this.moves));
     const text = [this.told?.total === total && this.told.text, this.advice(isCertain)];
     const playing = () => [
       html("p", {}, "You can crash servers, disconnect them, drop messages, and let servers time out. Messages travel only while the clock runs, so time must pass between some moves."),

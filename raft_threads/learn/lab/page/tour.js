@@ -35,7 +35,7 @@ const STEPS = [
     text: "A client's command becomes an entry of the leader's log. Entry 1 is not yours: each new leader first commits a no-op, an entry without a command, to learn which earlier entries are committed.",
     read: "§5.3, §8",
     beats: [
-      ["Click “Write”, at the bottom right.", (state, then) => state.clients.size > then.clients || written(state) > then.written],
+      ["Click “Write”, at the bottom.", (state, then) => state.clients.size > then.clients || written(state) > then.written],
       ["The leader sends the entry to the others. Once a majority stores it, it is committed.", (state, then) => written(state) > then.written],
     ],
   },

@@ -2,7 +2,7 @@
 
 import { html, redraw } from "./drawing.js";
 import { Stage } from "./stage.js";
-import { sentence } from "./state.js";
+import { reason, sentence } from "./state.js";
 
 const KINDS = { cut: "Disconnect", timeout: "Time out" };
 const AGAIN = ["again", "Start again"];
@@ -99,7 +99,7 @@ export class Puzzle extends Stage {
   outcome() {
     const { told, lost } = this.state;
     if (lost) return ["Two leaders in one term!", lost.how, ["putBack", "Put the rule back and replay"], AGAIN];
-    const say = (verb) => told.filter(({ what }) => what.startsWith(verb)).map((event) => `${sentence(event)}. ${event.why}`);
+    const say = (verb) => told.filter(({ what }) => what.startsWith(verb)).map((event) => `${sentence(event)}. ${reason(event)}`);
     // One of the two candidates refuses, too. But the third server decides.
     if (this.isBack) return ["The rule prevents it.", say("denies").filter((line) => !line.includes("itself")).slice(-1), AGAIN];
     return ["No term has two leaders.", say("has won"), AGAIN, ["hint", "Hint"]];

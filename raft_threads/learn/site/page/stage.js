@@ -129,7 +129,8 @@ export class Stage {
   }
 
   get writes() {
-    return this.clock.acts.filter(([, name]) => name === "put").length;
+    // While the clock hurries to a recorded click, that click is still ahead.
+    return (this.hurry ? this.clock.acts : this.clock.actsSoFar).filter(([, name]) => name === "put").length;
   }
 
   get leader() {
@@ -239,7 +240,7 @@ export class Stage {
     const { lost, scene } = state;
     const time = clock.shown(now);
     const still = matchMedia("(prefers-reduced-motion: reduce)").matches;
-    const isAtLoss = !!lost && time <= lost.t + 1 && !clock.playing;
+    const { isAtLoss } = clock;
     this.ring.draw(state, time, { chosen: new Set(), detail: 2, still, votes: isAtLoss && lost.lost_property === "Election Safety" });
     const { kind, what, why: reason } = this.headline.words(now);
     const why = this.isAsking && kind !== "notice" ? "" : reason;
