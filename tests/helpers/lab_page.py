@@ -8,6 +8,11 @@ from typing import Any
 
 from chromium import Browser
 
+from raft_threads.learn.lab.puzzles import PUZZLES
+
+# Whether a headless browser lets a page copy depends on its version, and on what was clicked before.
+WILLING_CLIPBOARD = "navigator.clipboard.writeText = async () => {}"
+
 
 def open_at(page: Browser, url: str, time: int, acts: Any = (), **run: Any) -> None:
     """Open the link to a moment (microseconds) of a run."""
@@ -30,3 +35,57 @@ def box_of(page: Browser, selector: str) -> dict[str, float]:
     """Return where an element is."""
     box: dict[str, float] = page.ask(f"document.querySelector('{selector}').getBoundingClientRect().toJSON()")
     return box
+
+
+def text_of(page: Browser, selector: str) -> str:
+    """Return what the reader sees of an element."""
+    text: str = page.ask(
+        f"(each => each.checkVisibility() ? each.innerText : '')(document.querySelector('{selector}'))"
+    )
+    return text
+
+
+def says(page: Browser, beginning: str) -> None:
+    """Wait for a headline."""
+    page.until(f"document.querySelector('h1')?.textContent.startsWith({json.dumps(beginning)})")
+
+
+def shows(page: Browser, selector: str) -> None:
+    """Wait until an element is in sight."""
+    page.until(f"document.querySelector({json.dumps(selector)})?.checkVisibility()")
+
+
+def click(page: Browser, selector: str) -> None:
+    """Scroll to an element and click it. On a small screen, it may be behind "More"."""
+    element = f"document.querySelector({json.dumps(selector)})"
+    page.until(element)
+    if not page.ask(f"{element}.checkVisibility()") and text_of(page, "[data-do=more]"):
+        page.click("[data-do=more]")
+    shows(page, selector)
+    page.ask(f"{element}.scrollIntoView({{ block: 'center' }})")
+    page.click(selector)
+
+
+def choose(page: Browser, menu: str, item: str) -> None:
+    """Click an item of a menu."""
+    click(page, f"[data-menu={menu}]")
+    click(page, f".menu {item}")
+
+
+def open_solved(page: Browser, url: str, number: int, before: Any = ()) -> None:
+    """Open a puzzle after the moves of its hints, and others `before` them."""
+    puzzle = PUZZLES[number]
+    acts = [*puzzle.given, *before, *([move.time, *move.act] for move in puzzle.moves)]
+    link = {
+        "run": {**puzzle.run, "without": puzzle.rule},
+        "acts": acts,
+        "time": acts[-1][0] + 200_000,
+        "puzzle": number,
+    }
+    page.open(f"{url}#{urllib.parse.quote(json.dumps(link))}")
+    page.until("document.body?.dataset.lost")
+
+
+def open_first_screen(page: Browser, url: str) -> None:
+    page.open(url)
+    says(page, "Click the server that will time out first")

@@ -287,6 +287,48 @@ def test_figure_8_without_its_rule_loses_a_committed_entry() -> None:
     assert played.moments.told[-1]["lost_property"] == "Leader Completeness"
 
 
+def scenes_of(**settings: Any) -> list[tuple[str, str]]:
+    return [(each["title"], each["text"]) for each in played_with(**settings).moments.told if "title" in each]
+
+
+@pytest.mark.parametrize("name", ["figure-1", "figure-6"])
+def test_a_figure_that_a_missing_rule_does_not_change_keeps_its_captions_as_conclusions_with_the_rule(
+    name: str,
+) -> None:
+    """Figure 6 concludes that no server can be elected without entry 8, which only this rule guarantees."""
+    before = "Leaving out F2.RequestVote.2.2 has changed nothing so far. With that rule:"
+    expected = [(title, f"{before} {text}") for title, text in scenes_of(play=name)]
+    assert scenes_of(play=name, without="F2.RequestVote.2.2") == expected
+
+
+def test_a_figure_that_gets_to_the_same_picture_in_another_way_says_so() -> None:
+    title, text = scenes_of(play="figure-12", without="F2.State.6")[0]
+    assert title == "Without F2.State.6, the run differs from the figure"
+    assert text.endswith("The figure, which has the rule, says: “{}. {}”".format(*scenes_of(play="figure-12")[0]))
+
+
+def test_without_a_rule_a_story_announces_only_what_happens_with_it() -> None:
+    """Here the old leader keeps the entry that the story says is replaced."""
+    told = played_with(play="story", without="F2.AppendEntries.3").moments.told
+    said = [each.get("title") or each["what"] for each in told if "title" in each or "x=3 to" in each.get("what", "")]
+    assert "conflicting entry is replaced" in said[-1] and "can commit it" in said[-2]
+    assert all(line.startswith("With F2.AppendEntries.3: ") for line in said)
+
+
+def test_the_no_ops_of_two_leaders_of_the_first_term_are_equal_entries() -> None:
+    """Each holds another id for the cluster, but Figure 3 knows nothing of that."""
+    with closing(Run(Settings(servers=3, without="F2.RequestVote.2.1"))) as played:
+        played.act("timeout", "n1", "n3")
+        played.go_to(300_000)
+    assert [each["lost_property"] for each in played.moments.told if "lost_property" in each] == ["Election Safety"]
+
+
+def test_a_card_names_no_other_rule_than_the_one_that_is_left_out() -> None:
+    """Here the logs don't show the violation, so the card has the servers' states."""
+    how = played_with(play="break F13.7", without="F13.7").moments.told[-1]["how"]
+    assert how and not [line for line in how if "F2." in line]
+
+
 def test_a_cluster_in_which_a_server_never_waits_ends_with_a_line() -> None:
     """Without the rule that begins an election, a timeout that has elapsed stays elapsed."""
     with closing(Run(Settings(servers=3, without="F2.Candidates.1"))) as played:

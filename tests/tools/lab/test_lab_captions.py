@@ -19,6 +19,7 @@ from raft_threads.learn.lab.engine import Engine
 from raft_threads.learn.lab.run import Run
 from raft_threads.learn.lab.settings import Settings
 from raft_threads.learn.lab.web import PageServer, serving
+from raft_threads.learn.rules import RULES
 
 # For each scene: words of its caption, and after the bar what the picture must show for them. "solid 2/3 @ S1 S2" means
 # that just these servers have a solid box with index 2 and term 3.
@@ -199,6 +200,7 @@ FACTS = """(async (moments, counts) => {
         own(`${classList.contains('open') ? 'dashed' : 'solid'} ${dataset.index}/${dataset.term}`, name);
       }
       own(`${all('.entry', log).length} entries`, name);
+      own(`commitIndex ${log.nextElementSibling.textContent}`, name);
       if (replaced) own(`snapshot to ${replaced}`, name);
       for (const note of all(`[data-log=${name}] + small + .note`)) own(note.textContent, name);
     }
@@ -273,6 +275,36 @@ def test_what_a_caption_counts_is_what_the_picture_shows(page: Browser, name: st
                 assert part in rest, caption
                 rest = rest.replace(part, " ", 1)
         assert not COUNTS.findall(CITATIONS.sub("", rest)), f"no claim covers: {rest}"
+
+
+def servers_with(fact: str, shown: list[str]) -> set[str]:
+    """Return the servers of which the picture shows a fact that matches this regular expression; or `all`."""
+    return {server for each in shown if re.match(f"{fact} @ ", each) for server in each.partition(" @ ")[2].split()}
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize(
+    "name", [pytest.param(name, marks=[pytest.mark.soak] * (name != "figure-8")) for name in FIGURES]
+)
+def test_without_any_one_rule_a_caption_says_only_what_the_picture_shows(page: Browser, name: str) -> None:
+    """Each claim above must hold wherever the caption makes it, and doesn't just quote it."""
+    shown_as = {
+        "the role": r"{}( of term \d+)?",
+        "commitIndex": "commitIndex ({}|–)",
+        "currentTerm": r"(down|\w+ of term {})",
+    }
+    for rule in RULES:
+        moments = played(play=name, without=rule)
+        scenes = {count: moment for count, moment in enumerate(moments, 1) if "title" in moment}
+        claims = CLAIMS[name].strip().split("\n\n")
+        for scene, lines, shown in zip(scenes.values(), claims, facts(page, moments, list(scenes))):
+            caption = f"{scene['title']}. {scene['text']}".partition("The figure, which has the rule, says")[0]
+            for words, wanted in (line.strip().split(" | ") for line in lines.splitlines()):
+                if all(part in caption for part in words.split(" ... ")):
+                    assert set(wanted.split("; ")) <= set(shown), f"without {rule}: {words!r}, but there is {shown}"
+            for servers, what, value in re.findall(f"On ([^.]+), ({'|'.join(shown_as)}) is (\\w+), and not", caption):
+                having = servers_with(shown_as[what].format(value), shown)
+                assert having == {"all"} or set(re.split(", | and ", servers)) <= having, (rule, caption, shown)
 
 
 @pytest.mark.parametrize("name", FIGURES)

@@ -15,7 +15,7 @@ from typing import Any
 
 import pytest
 from chromium import Browser
-from lab_page import box_of, pause_at
+from lab_page import WILLING_CLIPBOARD, box_of, pause_at
 from web_site import local_lab
 
 from raft_threads.learn.lab.engine import Engine
@@ -153,6 +153,7 @@ def test_after_any_move_the_headline_belongs_to_the_picture(browser: Browser, le
     with local_lab() as url, closing(Engine()) as engine:
         pause_at(page, url, 300_000, servers=9)
         page.ask(ONE_FRAME)
+        page.ask(WILLING_CLIPBOARD)
         seen = look(page)
         for move in dice.choices(MOVES, k=length):
             make(page, move, dice)

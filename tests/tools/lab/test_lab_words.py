@@ -11,7 +11,20 @@ from typing import Any
 
 import pytest
 from chromium import Browser
-from lab_page import box_of, headline, open_at, pause_at
+from lab_page import (
+    WILLING_CLIPBOARD,
+    box_of,
+    choose,
+    click,
+    headline,
+    open_at,
+    open_first_screen,
+    open_solved,
+    pause_at,
+    says,
+    shows,
+    text_of,
+)
 from web_site import local_lab
 
 from raft_threads.learn.lab.command import main
@@ -42,41 +55,6 @@ def page(browser: Browser) -> Iterator[Browser]:
     assert not [line for line in browser.complaints() if not line.startswith("Failed to load resource")]
 
 
-def text_of(page: Browser, selector: str) -> str:
-    """Return what the reader sees of an element."""
-    text: str = page.ask(
-        f"(each => each.checkVisibility() ? each.innerText : '')(document.querySelector('{selector}'))"
-    )
-    return text
-
-
-def says(page: Browser, beginning: str) -> None:
-    """Wait for a headline."""
-    page.until(f"document.querySelector('h1')?.textContent.startsWith({json.dumps(beginning)})")
-
-
-def shows(page: Browser, selector: str) -> None:
-    """Wait until an element is in sight."""
-    page.until(f"document.querySelector({json.dumps(selector)})?.checkVisibility()")
-
-
-def click(page: Browser, selector: str) -> None:
-    """Scroll to an element and click it. On a small screen, it may be behind "More"."""
-    element = f"document.querySelector({json.dumps(selector)})"
-    page.until(element)
-    if not page.ask(f"{element}.checkVisibility()") and text_of(page, "[data-do=more]"):
-        page.click("[data-do=more]")
-    shows(page, selector)
-    page.ask(f"{element}.scrollIntoView({{ block: 'center' }})")
-    page.click(selector)
-
-
-def choose(page: Browser, menu: str, item: str) -> None:
-    """Click an item of a menu."""
-    click(page, f"[data-menu={menu}]")
-    click(page, f".menu {item}")
-
-
 def click_event(page: Browser, words: str) -> None:
     """Click the newest event in the list that has these words."""
     row = f"[...document.querySelectorAll('[data-event]')].find((row) => row.textContent.includes({json.dumps(words)}))"
@@ -90,25 +68,6 @@ def open_figure_8(page: Browser, url: str, keys: str = "") -> None:
     page.until("document.querySelector('.track .scene')")
     for key in keys:
         page.press(key)
-
-
-def open_solved(page: Browser, url: str, number: int, before: Any = ()) -> None:
-    """Open a puzzle after the moves of its hints, and others `before` them."""
-    puzzle = PUZZLES[number]
-    acts = [*puzzle.given, *before, *([move.time, *move.act] for move in puzzle.moves)]
-    link = {
-        "run": {**puzzle.run, "without": puzzle.rule},
-        "acts": acts,
-        "time": acts[-1][0] + 200_000,
-        "puzzle": number,
-    }
-    page.open(f"{url}#{urllib.parse.quote(json.dumps(link))}")
-    page.until("document.body?.dataset.lost")
-
-
-def open_first_screen(page: Browser, url: str) -> None:
-    page.open(url)
-    says(page, "Click the server that will time out first")
 
 
 # Acts
@@ -226,6 +185,7 @@ def test_a_write_before_the_first_scene_is_made_and_hides_no_caption(page: Brows
 def test_the_notice_of_a_copied_link_ends_with_the_next_move(page: Browser, url: str) -> None:
     open_figure_8(page, url, "nn")
     says(page, "(b)")
+    page.ask(WILLING_CLIPBOARD)
     click(page, "[data-do=link]")
     says(page, "The link is copied")
     page.press("ArrowLeft")
@@ -324,11 +284,10 @@ def test_a_solved_puzzle_says_so_with_the_number_of_moves_and_what_comes_next(pa
 
 
 def test_the_card_explains_the_violation_that_the_headline_tells(page: Browser, url: str) -> None:
-    """A move between two violations doesn't count for the puzzle."""
+    """Moves between two violations don't count for the puzzle."""
     open_solved(page, url, 0)
-    for key in "h++":
+    for key in "1w3w++ ":
         page.press(key)
-    click(page, "[data-do=go-on]")
     page.until("document.querySelector('h1').textContent.match(/^(?!Election).* is violated/)")
     assert headline(page) == f"{text_of(page, '.lost.card h2')} is violated."
     assert "Solved in 2 moves" in text_of(page, ".puzzle")
