@@ -293,11 +293,16 @@ def test_without_any_one_rule_a_caption_says_only_what_the_picture_shows(page: B
         "commitIndex": "commitIndex ({}|–)",
         "currentTerm": r"(down|\w+ of term {})",
     }
+    pictures: dict[str, list[list[str]]] = {}  # most rules change nothing, so their runs are drawn only once
     for rule in RULES:
         moments = played(play=name, without=rule)
         scenes = {count: moment for count, moment in enumerate(moments, 1) if "title" in moment}
         claims = CLAIMS[name].strip().split("\n\n")
-        for scene, lines, shown in zip(scenes.values(), claims, facts(page, moments, list(scenes))):
+        drawn = moments[: max(scenes, default=0)]
+        key = str([{**moment, "why": "", "rule": "", "read": "", "text": ""} for moment in drawn])
+        if key not in pictures:
+            pictures[key] = facts(page, drawn, list(scenes))
+        for scene, lines, shown in zip(scenes.values(), claims, pictures[key]):
             caption = f"{scene['title']}. {scene['text']}".partition("The figure, which has the rule, says")[0]
             for words, wanted in (line.strip().split(" | ") for line in lines.splitlines()):
                 if all(part in caption for part in words.split(" ... ")):
