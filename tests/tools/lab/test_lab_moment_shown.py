@@ -127,8 +127,8 @@ def test_a_move_before_the_beginning_of_a_puzzle_starts_it_again(
     rewind(page)
     for key in "2t":
         page.press(key)
-    page.until("/starts again|election/.test(document.querySelector('h1').textContent)")
-    assert headline(page) == "The puzzle starts again." and page.ask(f"!!document.querySelector('{given}')")
+    says(page, "The puzzle starts again.")
+    assert page.ask(f"!!document.querySelector('{given}')")
     assert PUZZLES[number - 1].question in text_of(page, ".puzzle") and "0 moves so far" in text_of(page, ".puzzle")
     for key in "2t":
         page.press(key)
