@@ -7,7 +7,7 @@ candidate gets no such help: on a busy machine, more requests for votes would on
 
 from __future__ import annotations
 
-from raft_threads.messages import AppendEntries
+from raft_threads.messages import AppendEntries, Request
 from raft_threads.server.contacts import Contact
 from raft_threads.server.monitor import NEVER, Monitor, Worker
 from raft_threads.server.peer_thread import exchange
@@ -36,7 +36,7 @@ class HeartbeatThread(Worker):
         briefly = self._monitor.timing.rpc_timeout / 2
         exchange(self._monitor, self.contact, self.next_request(), briefly, reports_silence=False)
 
-    def next_request(self) -> AppendEntries:
+    def next_request(self) -> Request:
         """Return the heartbeat."""
         return bare_heartbeat(self._state)
 

@@ -81,7 +81,9 @@ def write_pictures(page: Browser, url: str) -> None:
     page.call("Emulation.setDeviceMetricsOverride", **{**SIZE, "width": 1024, "height": 640})
     figure = {"run": {"play": "figure-11"}, "acts": []}
     count, scene = next(each for each in enumerate(moments_of(page, figure), 1) if each[1].get("scene") == 1)
-    picture(page, url, {**figure, "time": scene["t"], "count": count}).save(PICTURES / "joint-consensus.webp")
+    picture(page, url, {**figure, "time": scene["t"], "count": count, "version": 2}).save(
+        PICTURES / "joint-consensus.webp"
+    )
 
 
 def main() -> None:

@@ -29,7 +29,7 @@ from raft_threads.state import Role
 # The functions in which a thread does what the paper says. Those that only ask whether there is work are not listed.
 OWN_WORK = {
     "server.election_thread": "work start_election _ask_for_pre_votes",
-    "server.peer_thread": "work next_request exchange handle_reply _handle_other_reply",
+    "server.peer_thread": "work next_request request_for_vote exchange handle_reply _handle_other_reply",
     "server.heartbeat_thread": "work next_request",
     "server.handlers": "_answer call_rule _call_other_rule",
     "server.snapshot_transfer": "next_request store_chunk _install",

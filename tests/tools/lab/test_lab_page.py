@@ -274,7 +274,7 @@ def test_a_link_to_a_loss_shows_it(page: Browser, url: str) -> None:
         run.act("timeout", "n1", "n3")
         run.go_to(100_000)
     time, count = next((each["t"], at) for at, each in enumerate(run.moments.told, 1) if "lost_property" in each)
-    link = {"run": without, "acts": run.acts, "time": time, "count": count}
+    link = {"run": without, "acts": run.acts, "time": time, "count": count, "version": 2}
     page.open(f"{url}#{urllib.parse.quote(json.dumps(link))}")
     page.until("document.body.dataset.lost == 'Election Safety'", timeout=20)
 

@@ -1,11 +1,15 @@
-"""Links that 0.8.18 has made lead to the same moment today. A link has settings, acts, a time and a count of moments.
+"""Links of 0.8.18 and 0.9.0 lead to the same moment today. A link has settings, acts, a time and a count of moments.
 
-All numbers here were recorded with that release. A change to when servers send their requests can move them.
+All numbers here were recorded with 0.8.18. A change to when servers send their requests can move them.
 """
 
+import json
 from contextlib import closing
+from urllib.parse import quote
 
 import pytest
+from lab_page import says
+from web_site import local_lab
 
 from raft_threads.learn.lab.engine import Engine
 
@@ -54,7 +58,7 @@ def moments_until(time, run, acts=()):
     with closing(Engine()) as engine:
         moments = []
         while True:
-            answer = engine.answer(run, list(acts), time, len(moments), far=True)
+            answer = engine.answer({**run, "is_earlier": True}, list(acts), time, len(moments), far=True)
             moments += answer["moments"]
             if answer["whole"] or (answer["now"] >= time and not answer["moments"]):
                 return moments
@@ -74,3 +78,14 @@ def test_a_link_to_a_run_with_crashes_and_cuts_shows_the_same_run(servers, words
     moments = moments_until(time, {"servers": servers}, acts)
     event = [moment for moment in moments if moment.get("what")][-1]
     assert len(moments) == count and (event["t"], event.get("s")) == last
+
+
+def test_the_page_shows_the_scene_of_a_stored_link_and_so_does_the_link_that_it_makes_of_that(browser):
+    time, count = SCENES["figure-8"][3]
+    link = {"run": {"play": "figure-8"}, "acts": [], "time": time, "count": count}
+    with local_lab() as url:
+        browser.open(f"{url}#{quote(json.dumps(link))}")
+        says(browser, "(d) S1 crashed")
+        browser.until("location.hash.includes('version')")
+        browser.open(browser.ask("location.href"))
+        says(browser, "(d) S1 crashed")

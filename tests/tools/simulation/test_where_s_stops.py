@@ -23,9 +23,9 @@ server.handlers call_rule: if self._disregards(request):
 server.peer_thread work: if request is None:
 server.peer_thread work: check_whether_caught_up(self._monitor, self.peer)
 server.peer_thread work: self._snapshot.close_if_over(request, reply)
-server.peer_thread next_request: if state.role is Role.FOLLOWER:
 server.peer_thread next_request: if self._tells_peer_to_take_over():
 server.peer_thread next_request: if compaction.needs_snapshot(state, self.peer):
+server.peer_thread request_for_vote: return extensions.pre_vote_request(state)
 server.peer_thread exchange: read_round = monitor.state.reads.newest
 server.peer_thread exchange: check_term_of_reply(monitor.state, reply)
 server.peer_thread exchange: if reports_silence:

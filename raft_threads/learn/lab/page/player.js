@@ -24,10 +24,12 @@ try {
 // Return what the end of an address says (see `link`); nothing if it has another form. The cluster checks settings and acts.
 export function placeOf(hash) {
   try {
-    const { run, acts = [], time = 1, count, puzzle } = JSON.parse(decodeURIComponent(hash.slice(1)));
+    const { run, acts = [], time = 1, count, puzzle, version } = JSON.parse(decodeURIComponent(hash.slice(1)));
     const isRun = run.constructor === Object && [run.play, run.without].every((name) => typeof (name ?? "") === "string");
     const areActs = acts.every((act) => Array.isArray(act) && Number.isInteger(act[0]) && typeof act[1] === "string");
     const areNumbers = Number.isFinite(time) && time >= 0 && [count ?? 0, puzzle ?? 0].every((number) => Number.isInteger(number) && number >= 0);
+    // A count of moments fits only the servers that told them (earlier_links.py).
+    if (count && !version) run.is_earlier = true;
     return isRun && areActs && areNumbers ? { run, acts, time, count, puzzle } : undefined;
   } catch {
     return undefined;
@@ -74,7 +76,7 @@ export class Player {
   // The end of an address that leads to what is seen now.
   link(more) {
     const { run, acts, time, story } = this;
-    return `#${encodeURIComponent(JSON.stringify({ run, acts, time: Math.round(time), count: story.count, ...more }))}`;
+    return `#${encodeURIComponent(JSON.stringify({ run, acts, time: Math.round(time), count: story.count, version: 2, ...more }))}`;
   }
 
   // Whether messages leave at few moments.

@@ -10,9 +10,10 @@ const STOPS = { event: "what", message: "flight" };
 const file = (name) => fetch(new URL(name, import.meta.url));
 
 // The name of the recording that a run begins with; none if the reader has done something.
-function nameOf({ servers = 5, seed = 5, without, play, scene, moments }, acts) {
+function nameOf({ servers = 5, seed = 5, without, play, scene, moments, is_earlier }, acts) {
   const [kind, rule] = play?.split(" ") ?? [];
   if (acts.length || scene != null || moments != null || (without && !rule)) return undefined;
+  if (is_earlier && lab.runs) return undefined; // the recordings have today's moments
   if (rule) return without ? `${rule} left out` : rule;
   return kind || (servers === 5 && seed === 5 ? "front" : undefined);
 }
