@@ -7,12 +7,14 @@ check, a thread that was not woken would show only much later: the server does n
 from __future__ import annotations
 
 import sys
+from pathlib import Path
 from typing import Any, Callable
 
-from raft_threads.learn.simulation.debuggers import a_debugger_is_evaluating
+from raft_threads.learn.simulation.debuggers import a_debugger_is_evaluating, stack_of
 from raft_threads.learn.simulation.primitives import Lock
+from raft_threads.learn.simulation.reports import DEEPEST, places_in
 from raft_threads.learn.simulation.scheduler import Group, Scheduler
-from raft_threads.server.monitor import Monitor
+from raft_threads.server.monitor import Monitor, Unlocked
 from raft_threads.state import State
 
 # What never changes may be read without the lock.
@@ -75,7 +77,19 @@ class Guard:
         if sys.exc_info()[0] is None and not task.doomed:
             for worker in self._monitor.workers:
                 if worker.sleeps_until and worker.due_at() < worker.sleeps_until:
-                    sleeper = worker.thread_name
-                    self._scheduler.fail(ForgottenWakeUp(f"{task.name} releases the lock and does not wake {sleeper}"))
+                    problem = f"{task.name} releases the lock and does not wake {worker.thread_name}"
+                    self._scheduler.fail(ForgottenWakeUp(f"{problem}\n{_where_it_is_released()}"))
             self._check(self._monitor)
         self._monitor.state.__class__ = self._guarded_state
+
+
+def _where_it_is_released() -> str:
+    """Return the line of the server that is releasing the lock, and its callers: any of them may lack a `react`."""
+    frames = [
+        frame
+        for frame in stack_of(sys._getframe())
+        if Path(frame.f_code.co_filename).parent != Path(__file__).parent
+        and frame.f_code is not Unlocked.__enter__.__code__
+        and frame.f_globals.get("__name__") != "threading"
+    ]
+    return "   released at " + "\n   called from ".join(places_in(frames[:DEEPEST]))

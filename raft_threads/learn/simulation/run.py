@@ -13,10 +13,10 @@ from typing import Any, Optional
 
 import raft_threads
 from raft_threads.cli.hints import hint
-from raft_threads.learn.checks.linearizability import check, describe
 from raft_threads.learn.checks.properties import STATEMENTS, InvariantViolation
 from raft_threads.learn.simulation.chaos import Chaos, profile_named
 from raft_threads.learn.simulation.client import client_of
+from raft_threads.learn.simulation.client_history import NotLinearizable, describe_origin
 from raft_threads.learn.simulation.cluster import SimulatedCluster
 from raft_threads.learn.simulation.reports import describe_busy_threads, is_idle
 from raft_threads.learn.simulation.run_quietly import unlogged
@@ -42,10 +42,6 @@ class NoProgress(Exception):
     def __init__(self, report: str, is_departure: bool = False) -> None:
         super().__init__(report)
         self.is_departure = is_departure
-
-
-class NotLinearizable(Exception):
-    """No order of the clients' operations explains their answers (§8)."""
 
 
 @dataclass(frozen=True)
@@ -125,7 +121,7 @@ def run(plan: Plan, trace: Optional[Writable] = None) -> Result:
             check_progress(cluster)  # again, because other clients' commands may have pushed the first one through
             check_read_after_restart(cluster)
         result.operations = len(workload.history.operations())
-        check_history(workload)
+        workload.history.check()
     except BdbQuit:  # `q` at a breakpoint is no failure of the seed
         raise
     except Exception as failure:
@@ -159,7 +155,8 @@ def check_read_after_restart(cluster: SimulatedCluster) -> None:
     except NoResult as error:
         raise NoProgress(describe_busy_threads(cluster.scheduler, f"{problem} is not answered: {error}")) from error
     if value != "made":
-        raise NotLinearizable(f"{problem} returns {value!r}, although 'made' was written before")
+        server = describe_origin(cluster.network.origins[cluster.scheduler.current.name])
+        raise NotLinearizable(f"{problem} returns {value!r}, although 'made' was written before; answered by {server}")
 
 
 def check_logs_are_saved_and_applied(cluster: SimulatedCluster) -> None:
@@ -181,13 +178,6 @@ def check_no_thread_is_forgotten(cluster: SimulatedCluster) -> None:
             raise NoProgress(
                 describe_busy_threads(cluster.scheduler, f"{task.name} waits for {task.why} and is not woken")
             )
-
-
-def check_history(workload: Workload) -> None:
-    """Raise NotLinearizable, with the conflicting answers, unless an order explains all answers."""
-    verdict = check(workload.history.operations())
-    if not verdict.is_linearizable:
-        raise NotLinearizable("\n".join(line for window in verdict.windows for line in describe(window)))
 
 
 def name_of(failure: Exception) -> str:
