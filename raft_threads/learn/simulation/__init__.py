@@ -1,5 +1,5 @@
 """The same servers in virtual time: real threads, one at a time, and a seed decides every choice (§5, Fig. 3).
 
 It may import the folders of `learn` up to `clusters`. Read `cluster.py` first, then
-`scheduler.py`; `run.py` plays one seed with crashes and partitions.
+`scheduler.py`; `run.py` plays one seed, with faults at random times (`chaos.py`) or at events (`aimed.py`).
 """

@@ -15,6 +15,7 @@ from raft_threads.cli.output_files import refuse_unwritable
 from raft_threads.cli.paths import user_path
 from raft_threads.learn.diagrams.command import write_svg
 from raft_threads.learn.diagrams.run import Run
+from raft_threads.learn.simulation.aimed import AIMED, AIMED_SECONDS
 from raft_threads.learn.simulation.chaos import PROFILES
 from raft_threads.learn.simulation.cluster import SimulatedCluster
 from raft_threads.learn.simulation.run import TRY_PROPERTIES_ONLY, Plan, Result, run
@@ -52,16 +53,16 @@ def add_simulate(commands: Any) -> None:
     parser.add_argument(
         "--seconds",
         type=float,
-        default=10.0,
         metavar="S",
-        help="virtual seconds with faults for each seed (default: 10)",
+        help=f"virtual seconds with faults for each seed (default: {Plan.seconds:g}; {AIMED_SECONDS:g} if aimed)",
     )
     parser.add_argument(
         "--profile",
-        choices=PROFILES,
+        choices=(*PROFILES, AIMED),
         default="mixed",
         help="mixed: random schedules and faults (default); hostile: only the worst ones; figure-2: mixed, without "
-        "membership changes and snapshots",
+        "membership changes and snapshots; aimed: short rounds of faults and reads at the worst moments, such as "
+        "right after a write or an election",
     )
     parser.add_argument(
         "--properties-only",
@@ -104,6 +105,8 @@ def complete_simulate_arguments(parser: argparse.ArgumentParser, arguments: argp
     """Check what argparse can't. Exits with 2 if the arguments are invalid."""
     if arguments.server is not None:
         complete_server_arguments(parser, arguments)
+    if arguments.seconds is None:
+        arguments.seconds = AIMED_SECONDS if arguments.profile == AIMED else Plan.seconds
     if not 1 <= arguments.servers <= 99:
         parser.error("--servers must be 1 to 99")
     if not 0 < arguments.seconds <= 86_400:

@@ -34,6 +34,12 @@ class Clock:
         """How many seconds this clock counts in one true second."""
         return self._rate / 1000
 
+    def change_drift(self, drift: int) -> None:
+        """Run at another rate from now on, without a jump."""
+        now_ns = self._scheduler.now_ns
+        self._ahead_ns += now_ns * self._rate // 1000 - now_ns * (1000 + drift) // 1000
+        self._rate = 1000 + drift
+
     def monotonic(self) -> float:
         """Return this clock's time in seconds."""
         return (self._ahead_ns + self._scheduler.now_ns * self._rate // 1000) / SECOND

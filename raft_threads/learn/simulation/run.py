@@ -14,6 +14,7 @@ from typing import Any, Optional
 import raft_threads
 from raft_threads.cli.hints import hint
 from raft_threads.learn.checks.properties import STATEMENTS, InvariantViolation
+from raft_threads.learn.simulation.aimed import AIMED, Rounds, draw_aimed_profile, draw_state_machine
 from raft_threads.learn.simulation.chaos import Chaos, profile_named
 from raft_threads.learn.simulation.client import client_of
 from raft_threads.learn.simulation.client_history import NotLinearizable, describe_origin
@@ -88,7 +89,7 @@ def run(plan: Plan, trace: Optional[Writable] = None) -> Result:
     """Run `plan` and check everything. Write all events to `trace`."""
     began = time.perf_counter()
     dice = random.Random(f"{plan.seed} profile")
-    profile = profile_named(plan.profile, dice)
+    profile = draw_aimed_profile(dice) if plan.profile == AIMED else profile_named(plan.profile, dice)
     bootstrap = [f"n{number}" for number in range(1, plan.servers + 1)]
     names = [f"n{number}" for number in range(1, plan.servers + profile.spare_servers + 1)]
     cluster = SimulatedCluster(
@@ -105,21 +106,19 @@ def run(plan: Plan, trace: Optional[Writable] = None) -> Result:
     )
     result = Result(plan, profile.describe(), profile.tendencies.name)
     chaos = Chaos(cluster, profile, dice)
+    chaos.skew_clocks()
+    if plan.profile == AIMED:
+        cluster.new_state_machine = draw_state_machine(cluster, dice)
     try:
         with unlogged(), cluster:
             workload = Workload(cluster, profile.clients, profile.pause, dice)
-            chaos.start(workload)
-            cluster.run_for(plan.seconds)
+            chaos.start(workload.kill_a_client)
+            if plan.profile == AIMED:
+                Rounds(cluster, workload.history, dice).play(plan.seconds)
+            else:
+                cluster.run_for(plan.seconds)
             chaos.stop()
-            workload.pause = max(workload.pause, PAUSE_AFTERWARDS)
-            check_progress(cluster)
-            workload.stopping = True
-            cluster.run_for(QUIET)
-            if not plan.properties_only:
-                check_logs_are_saved_and_applied(cluster)
-            check_no_thread_is_forgotten(cluster)
-            check_progress(cluster)  # again, because other clients' commands may have pushed the first one through
-            check_read_after_restart(cluster)
+            check_recovery(cluster, workload, plan.properties_only)
         result.operations = len(workload.history.operations())
         workload.history.check()
     except BdbQuit:  # `q` at a breakpoint is no failure of the seed
@@ -133,6 +132,19 @@ def run(plan: Plan, trace: Optional[Writable] = None) -> Result:
     result.virtual_seconds = cluster.now
     result.real_seconds = time.perf_counter() - began
     return result
+
+
+def check_recovery(cluster: SimulatedCluster, workload: Workload, properties_only: bool) -> None:
+    """Raise unless the cluster works after the faults: with other clients, without them, and after a restart."""
+    workload.pause = max(workload.pause, PAUSE_AFTERWARDS)
+    check_progress(cluster)
+    workload.stopping = True
+    cluster.run_for(QUIET)
+    if not properties_only:
+        check_logs_are_saved_and_applied(cluster)
+    check_no_thread_is_forgotten(cluster)
+    check_progress(cluster)  # again, because other clients' commands may have pushed the first one through
+    check_read_after_restart(cluster)
 
 
 def check_progress(cluster: SimulatedCluster) -> None:
