@@ -5,6 +5,7 @@ Most mistakes are rules that are left out, as the rule book has it. The others a
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from contextlib import nullcontext
 from typing import Any
@@ -15,6 +16,8 @@ from raft_threads import replication, sessions
 from raft_threads.learn.exercises.section_5.schedules import an_acknowledgement_arrives_late
 from raft_threads.learn.rules import RULES
 from raft_threads.learn.rules.play_schedule import loss_in, play
+from raft_threads.learn.simulation.cluster import SimulatedCluster
+from raft_threads.learn.simulation.guard import ForgottenWakeUp
 from raft_threads.learn.simulation.run import Plan, run
 from raft_threads.learn.simulation.sweep import Summary
 from raft_threads.server import disk_thread, monitor, node, waiting_clients
@@ -163,6 +166,7 @@ FOUND_BY: dict[Any, set[str]] = {
     "F2.AppendEntries.2": {"ValueError", "Log Matching", "Server State", "Commitment"},
     "F2.AppendEntries.5": {"Server State", "Commitment", "State Machine Safety"},
     "F2.Leaders.4": {"Commitment"},
+    "S8.8": {"NotLinearizable"},
     snapshot_forgets_the_sessions: {"State Machine Safety"},
     state_is_read_without_the_lock: {"WithoutTheLock"},
     if_for_while_around_the_wait_for_the_disk: {"AssertionError"},
@@ -172,7 +176,7 @@ FOUND_BY: dict[Any, set[str]] = {
     a_former_leader_says_that_its_commands_were_not_executed: {"FalseAnswer"},
     a_rename_is_not_synced: {"StorageError", "Persistence"},
 }
-# These take longer to find. docs/simulation.md says how rarely a seed does.
+# These take longer to find.
 RARE: dict[Any, set[str]] = {
     "F2.AppendEntries.4": {"Server State", "Persistence", "Leader Completeness", "IndexError"},
     "S6.1": {"Membership"},
@@ -180,7 +184,6 @@ RARE: dict[Any, set[str]] = {
     "S6.6": {"Election Safety", "Commitment", "Server State"},
     "S7.1": {"Snapshots", "State Machine Safety"},
     "S8.5": {"NotLinearizable"},
-    "S8.8": {"NotLinearizable"},
     the_end_of_a_write_wakes_no_thread: {"NoProgress"},  # every seed finds it, but only after a long wait
     a_removed_leader_lets_its_clients_wait: {"FutileWait"},
     followers_answer_before_fsync: {"Persistence"},
@@ -195,8 +198,8 @@ RARE: dict[Any, set[str]] = {
 )
 def test_a_planted_bug_is_found_and_named(mistake: Any, signs: set[str], seeds: int) -> None:
     """The report says which property is lost, when and where, and how to see it again."""
-    # A stale read needs a write at the new leader, and writers first wait two seconds for the old one.
-    profile, seconds = ("mixed", 10) if mistake == "S8.8" else ("hostile", 2 if mistake == "S8.5" else 3)
+    # A deposed leader's read must come after a write at the new leader, which random times rarely achieve.
+    profile, seconds = ("aimed", 1.5) if mistake == "S8.8" else ("hostile", 2 if mistake == "S8.5" else 3)
     with pytest.MonkeyPatch.context() as patch, RULES[mistake].left_out() if mistake in RULES else nullcontext():
         if callable(mistake):
             mistake(patch)
@@ -204,6 +207,26 @@ def test_a_planted_bug_is_found_and_named(mistake: Any, signs: set[str], seeds: 
         result = next(result for result in results if result.failure is not None)
     assert result.failure in signs, result.report
     assert f"--seed {result.plan.seed} --servers 3 --seconds {seconds} --profile {profile}" in result.report
+
+
+@pytest.mark.parametrize("how", ["with", "unlocked", "wait"])
+def test_a_forgotten_wake_up_names_the_line_that_released_the_lock(how: str) -> None:
+    def append_without_react(server: monitor.Monitor) -> None:
+        with server.lock:  # with
+            replication.append_command(server.state, b"x")
+            if how == "unlocked":
+                with server.unlocked:  # unlocked
+                    pass
+            elif how == "wait":
+                server.step_ended.wait(1)  # wait
+
+    with pytest.raises(ForgottenWakeUp) as raised, SimulatedCluster() as cluster:
+        cluster.elect("n1")
+        cluster.run_for(0.01)
+        cluster.begin(lambda: append_without_react(cluster.node("n1").monitor)).result()
+    place = str(raised.value).splitlines()[1]
+    assert re.match(r" +released at test_the_simulator_finds_planted_bugs.py:\d+ in append_without_react: ", place)
+    assert how == "with" or place.endswith(f"# {how}")  # Python 3.9 leaves a block at its last line
 
 
 def test_a_believed_old_reply_is_found_by_a_schedule_since_seeds_hardly_ever_do(monkeypatch) -> None:

@@ -35,12 +35,31 @@ def test_the_blocks_own_exception_is_not_replaced():
         raise ZeroDivisionError
 
 
-@pytest.mark.parametrize("error", [NotExecuted("no"), OutcomeUnknown("maybe"), NotLeader(None), TimeoutError()])
+@pytest.mark.parametrize("error", [NotExecuted("no"), OutcomeUnknown("maybe"), NotLeader(None)])
 def test_a_request_may_fail_or_be_unfinished(error):
     with SimulatedCluster() as cluster:
         cluster.begin(lambda: fail(error))
         cluster.begin(lambda: cluster.client(timeout=60).put("x", "1"))
         cluster.run_for(1)
+
+
+def test_a_wait_that_times_out_in_a_begun_function_is_raised_at_the_end_of_the_block():
+    with pytest.raises(TimeoutError, match="the job is done"), SimulatedCluster() as cluster:
+        cluster.begin(lambda: cluster.run_until(lambda: False, "the job is done", timeout=0.5))
+        cluster.run_for(1)
+
+
+@pytest.mark.parametrize("groups", [[], ["n1"], [["n1"]], [["n1", "n2"]], [["n1"], []]])
+def test_a_partition_that_would_cut_nothing_is_rejected(cluster, groups):
+    with pytest.raises(ValueError, match="would cut nothing; name both sides"):
+        cluster.partition(*groups)
+
+
+def test_the_only_server_may_be_isolated_and_all_servers_may_be_connected():
+    with SimulatedCluster(["n1"]) as cluster:
+        cluster.isolate("n1")
+        cluster.connect_only("n1")
+        assert cluster.elect("n1") == "n1"
 
 
 @pytest.mark.parametrize("group", [["n1", "alcie"], "alcie"])

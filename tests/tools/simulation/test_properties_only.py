@@ -54,8 +54,8 @@ def test_the_unsafe_variant_of_the_page_violates_leader_completeness_in_both(say
     with flexible_quorums(elect=3):
         explored = say(commands_of_the_page()[0])
         assert explored.code == 1 and "Leader Completeness is violated." in explored.out
-        assert commands_of_the_page()[1].endswith("--properties-only --servers 5 --profile figure-2 --seeds 0:100")
-        failed = first_failure(servers=5, seconds=10, profile="figure-2", properties_only=True)
+        assert commands_of_the_page()[1].endswith("--properties-only --servers 5 --profile aimed --seeds 0:200")
+        failed = first_failure(servers=5, seconds=1.5, profile="aimed", properties_only=True)
         replayed = say("simulate" + failed.plan.command().rpartition(" simulate")[2])
     assert replayed.code == 1 and "failed: Leader Completeness" in replayed.out
     assert len(STATE.findall(replayed.out)) == 2 and MENTION not in replayed.out

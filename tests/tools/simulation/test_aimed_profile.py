@@ -1,0 +1,112 @@
+"""`simulate --profile aimed` finds the mistakes of typical course projects, and accuses no safe form."""
+
+import io
+import random
+import re
+import subprocess
+
+import pytest
+from course_projects import SAFE, VARIANTS, WRONG, edited_files, failures_of, make_copy
+from edited_rules import Edit
+from pages import ROOT
+from processes import command_line, environment
+
+from raft_threads.learn.rules import RULES
+from raft_threads.learn.simulation import chaos
+from raft_threads.learn.simulation.aimed import AIMED_SECONDS, DRIFT
+from raft_threads.learn.simulation.primitives import Clock
+from raft_threads.learn.simulation.run import Plan, run
+
+LONG = pytest.mark.timeout(1800)
+
+
+def first_failure(seeds=200, servers=5):
+    results = (run(Plan(seed, servers, AIMED_SECONDS, "aimed", properties_only=True)) for seed in range(seeds))
+    return next(result for result in results if result.failure is not None)
+
+
+@pytest.mark.soak
+@LONG
+@pytest.mark.parametrize("name", WRONG)
+def test_each_mistake_fails_within_200_seeds(name, tmp_path):
+    make_copy(name, tmp_path)
+    assert any(failures_of(tmp_path, range(first, first + 10))[0] for first in range(0, 200, 10))
+
+
+@pytest.mark.soak
+@LONG
+@pytest.mark.parametrize("name", SAFE)
+def test_each_safe_form_passes_1000_seeds(name, tmp_path):
+    make_copy(name, tmp_path)
+    failures, printed = failures_of(tmp_path, range(1000), properties_only=bool(SAFE[name]))
+    assert not failures, printed
+
+
+def test_the_edits_of_all_variants_still_fit():
+    assert len(WRONG) > 20 and all(
+        len(edits) > len(SAFE[f"{name.partition(':')[0]}: the safe form"]) for name, edits in WRONG.items()
+    )
+    for name in VARIANTS:
+        for file, text in edited_files(name).items():
+            compile(text, file, "exec")
+
+
+@pytest.mark.timeout(300)
+def test_a_lease_that_never_expires_fails_seeds_that_the_safe_form_passes(tmp_path):
+    make_copy("lease: it never expires", tmp_path / "wrong")
+    make_copy("lease: the safe form", tmp_path / "safe")
+    assert set(failures_of(tmp_path / "wrong", range(6))[0].values()) == {"NotLinearizable"}
+    assert not failures_of(tmp_path / "safe", range(6))[0]
+
+
+def test_the_report_of_a_deposed_leaders_read_names_clients_servers_and_the_write_that_it_misses():
+    with RULES["S8.8"].left_out():
+        report = first_failure(seeds=10).report
+    state = r"(n\d) \(leader in term (\d+), last_applied \d+"
+    reader, stale, old_term = re.search(rf"(\w+-\d+) got the last answer from {state}", report).groups()
+    writer, fresh, new_term = re.search(
+        rf"It misses (\w+-\d+)'s \w+ .* -> ok, acknowledged by {state}", report
+    ).groups()
+    assert stale != fresh and int(old_term) < int(new_term)
+    assert re.search(rf" s +{writer} +at {fresh} ", report) and re.search(rf" s +{reader} +at {stale} +read", report)
+    assert "lines " not in report and "process " not in report
+
+
+def test_the_clients_of_other_profiles_are_named_as_on_the_network():
+    wrong = Edit("state_machine.KeyValueStore.query", "self.items.get(", "{}.get(")
+    with wrong.in_place(), pytest.MonkeyPatch.context() as patch:
+        patch.setattr("raft_threads.learn.simulation.run.check_read_after_restart", lambda cluster: None)
+        report = run(Plan(0, 3, 1, "hostile")).report
+    assert re.search(r"^  client-\d+ got the last answer from n\d \(", report, re.MULTILINE), report
+
+
+@pytest.mark.parametrize("servers", [1, 2, 3, 4, 7])
+def test_our_servers_follow_figure_2_in_a_cluster_of_any_size(servers):
+    seed = random.SystemRandom().randrange(1_000_000)
+    result = run(Plan(seed, servers, AIMED_SECONDS, "aimed"))
+    assert result.failure is None and result.operations > 0, result.report or seed
+
+
+def test_the_command_that_a_run_names_replays_it_in_another_process(tmp_path, say):
+    assert "--seconds 1.5 " in Plan(3, 5, AIMED_SECONDS, "aimed").command()
+    trace = io.StringIO()
+    run(Plan(3, 5, AIMED_SECONDS, "aimed"), trace)
+    command = command_line(*"simulate --profile aimed --servers 5 --seed 3 --trace".split(), str(tmp_path / "trace"))
+    subprocess.run(command, env={**environment(), "PYTHONHASHSEED": "1"}, check=True, capture_output=True, cwd=ROOT)
+    assert (tmp_path / "trace").read_bytes() == trace.getvalue().encode()
+    assert say("diagram trace").code == 0
+
+
+def test_a_clock_changes_its_rate_without_a_jump(cluster):
+    clock = Clock(cluster.scheduler, drift=20)
+    cluster.run_for(1)
+    clock.change_drift(-20)
+    assert clock.monotonic() == pytest.approx(1.02)
+    cluster.run_for(1)
+    assert clock.monotonic() == pytest.approx(2.0)
+
+
+def test_the_page_states_the_drift_of_the_seeds():
+    most = max(chaos.draw_profile(random.Random(seed)).drift for seed in range(100))
+    page = " ".join((ROOT / "docs/simulation.md").read_text(encoding="utf-8").split())
+    assert f"up to {DRIFT / 10:g} % fast or slow in `aimed` and `hostile`, and up to {most / 10:g} %" in page
