@@ -17,7 +17,7 @@ from raft_threads.learn.checks.facts import Facts, Finding
 from raft_threads.learn.checks.logs import Logs
 from raft_threads.learn.checks.own_lines import OwnLines
 from raft_threads.learn.checks.properties import PERSISTENCE, SERVER_STATE
-from raft_threads.learn.checks.states import ServerState
+from raft_threads.learn.checks.states import Entry, ServerState
 from raft_threads.learn.checks.votes import Votes
 
 
@@ -140,6 +140,14 @@ class Judge:
         own = self.commitment.counted.pop(now.server, log)
         if own.index > log.index and before.log is not None and before.log.has(own):
             log = own  # it has counted its own disk for a majority (Diss. §10.2.1)
-        if not now.log.has(log):
+        if not now.log.has(log) and not self._is_replaced_by_snapshot(log, now):
             text = f"{now.server} has told others that it stores entry {log.index} of term {log.term}, "
             self.facts.wrong(PERSISTENCE, f"{text}but restarts without it", before, now, "F2.State.3")
+
+    def _is_replaced_by_snapshot(self, log: Entry, now: ServerState) -> bool:
+        """Return whether a server restarts with a snapshot whose last entry is committed, and is not in its old `log`.
+
+        It must then discard that log (Fig. 13, rule 7). It may have crashed before it could report the snapshot.
+        """
+        committed = self.commitment.committed.get(now.commit_index or 0)
+        return committed is not None and now.log is not None and now.log.has(committed[0]) and not log.has(committed[0])

@@ -423,3 +423,39 @@ def test_a_violation_can_be_handed_to_another_process() -> None:
     violation = InvariantViolation("Log Matching", "n1 and n2 differ at 3")
     again = pickle.loads(pickle.dumps(violation))
     assert (str(again), again.property) == (str(violation), "Log Matching")
+
+
+@pytest.mark.parametrize("unconfirmed", ["a=1", "a=1 b=2 c=3 d=4"])
+def test_a_server_may_restart_with_a_snapshot_that_has_just_replaced_its_conflicting_entries(simulated, unconfirmed):
+    """Fig. 13, rule 7. n2 has acknowledged entries that were never committed, and crashes once the file is in place."""
+    cluster = simulated(5)
+    cluster.elect("n1")
+    cluster.wait_until_applied_everywhere()
+    cluster.partition(["n1", "n2"], ["n3", "n4", "n5"])
+    cluster.replicate("n1", "n2", new=unconfirmed)
+    cluster.crash("n1")
+    cluster.elect("n3")
+    cluster.put("x", "1", via="n3")
+    cluster.take_snapshot("n3")
+    storage = cluster.node("n2").monitor.storage
+    adopt = storage.adopt_received
+    storage.adopt_received = lambda check: (adopt(check), cluster.crash("n2"))
+    cluster.heal()
+    cluster.run_until(lambda: cluster.disks["n2"].start() is not None, "n2 has the snapshot on its disk")
+    cluster.restart("n2")
+    cluster.wait_until_applied_everywhere()
+    assert cluster.state("n2").log.start.last_included_term == 2
+
+
+def test_a_snapshot_does_not_excuse_the_loss_of_acknowledged_entries_that_follow_it(cluster):
+    cluster.elect("n1")
+    cluster.wait_until_applied_everywhere()
+    cluster.take_snapshot("n2")
+    log = cluster.disks["n2"].read("log")
+    cluster.put("x", "1")
+    cluster.wait_until_applied_everywhere()
+    cluster.crash("n2")
+    cluster.disks["n2"].files["log"].contents = bytearray(log)
+    with pytest.raises(InvariantViolation, match="stores entry 2 of term 1, but restarts without it"):
+        cluster.restart("n2")
+        cluster.run_for(0.1)
