@@ -77,7 +77,8 @@ class ClientHistory:
         if writes:
             write = max(missed or writes, key=end_of)
             subject = "It misses" if missed else "The last write that was acknowledged before this request is"
-            server = describe_origin(self._origin_of(write))
+            origin = self._origin_of(write)
+            server = f"{origin.server} ({_in_short(origin.on_answer)})"
             lines.append(f"  {subject} {_client_of(write)}'s {in_words(write)}, acknowledged by {server}.")
         return lines
 
