@@ -13,10 +13,11 @@ from typing import Any, Optional
 
 import raft_threads
 from raft_threads.cli.hints import hint
-from raft_threads.learn.checks.linearizability import check, describe
 from raft_threads.learn.checks.properties import STATEMENTS, InvariantViolation
+from raft_threads.learn.simulation.aimed import AIMED, Rounds, draw_aimed_profile, draw_state_machine
 from raft_threads.learn.simulation.chaos import Chaos, profile_named
 from raft_threads.learn.simulation.client import client_of
+from raft_threads.learn.simulation.client_history import NotLinearizable, describe_origin
 from raft_threads.learn.simulation.cluster import SimulatedCluster
 from raft_threads.learn.simulation.reports import describe_busy_threads, is_idle
 from raft_threads.learn.simulation.run_quietly import unlogged
@@ -42,10 +43,6 @@ class NoProgress(Exception):
     def __init__(self, report: str, is_departure: bool = False) -> None:
         super().__init__(report)
         self.is_departure = is_departure
-
-
-class NotLinearizable(Exception):
-    """No order of the clients' operations explains their answers (§8)."""
 
 
 @dataclass(frozen=True)
@@ -92,7 +89,7 @@ def run(plan: Plan, trace: Optional[Writable] = None) -> Result:
     """Run `plan` and check everything. Write all events to `trace`."""
     began = time.perf_counter()
     dice = random.Random(f"{plan.seed} profile")
-    profile = profile_named(plan.profile, dice)
+    profile = draw_aimed_profile(dice) if plan.profile == AIMED else profile_named(plan.profile, dice)
     bootstrap = [f"n{number}" for number in range(1, plan.servers + 1)]
     names = [f"n{number}" for number in range(1, plan.servers + profile.spare_servers + 1)]
     cluster = SimulatedCluster(
@@ -109,23 +106,21 @@ def run(plan: Plan, trace: Optional[Writable] = None) -> Result:
     )
     result = Result(plan, profile.describe(), profile.tendencies.name)
     chaos = Chaos(cluster, profile, dice)
+    chaos.skew_clocks()
+    if plan.profile == AIMED:
+        cluster.new_state_machine = draw_state_machine(cluster, dice)
     try:
         with unlogged(), cluster:
             workload = Workload(cluster, profile.clients, profile.pause, dice)
-            chaos.start(workload)
-            cluster.run_for(plan.seconds)
+            chaos.start(workload.kill_a_client)
+            if plan.profile == AIMED:
+                Rounds(cluster, workload.history, dice).play(plan.seconds)
+            else:
+                cluster.run_for(plan.seconds)
             chaos.stop()
-            workload.pause = max(workload.pause, PAUSE_AFTERWARDS)
-            check_progress(cluster)
-            workload.stopping = True
-            cluster.run_for(QUIET)
-            if not plan.properties_only:
-                check_logs_are_saved_and_applied(cluster)
-            check_no_thread_is_forgotten(cluster)
-            check_progress(cluster)  # again, because other clients' commands may have pushed the first one through
-            check_read_after_restart(cluster)
+            check_recovery(cluster, workload, plan.properties_only)
         result.operations = len(workload.history.operations())
-        check_history(workload)
+        workload.history.check()
     except BdbQuit:  # `q` at a breakpoint is no failure of the seed
         raise
     except Exception as failure:
@@ -137,6 +132,19 @@ def run(plan: Plan, trace: Optional[Writable] = None) -> Result:
     result.virtual_seconds = cluster.now
     result.real_seconds = time.perf_counter() - began
     return result
+
+
+def check_recovery(cluster: SimulatedCluster, workload: Workload, properties_only: bool) -> None:
+    """Raise unless the cluster works after the faults: with other clients, without them, and after a restart."""
+    workload.pause = max(workload.pause, PAUSE_AFTERWARDS)
+    check_progress(cluster)
+    workload.stopping = True
+    cluster.run_for(QUIET)
+    if not properties_only:
+        check_logs_are_saved_and_applied(cluster)
+    check_no_thread_is_forgotten(cluster)
+    check_progress(cluster)  # again, because other clients' commands may have pushed the first one through
+    check_read_after_restart(cluster)
 
 
 def check_progress(cluster: SimulatedCluster) -> None:
@@ -159,7 +167,8 @@ def check_read_after_restart(cluster: SimulatedCluster) -> None:
     except NoResult as error:
         raise NoProgress(describe_busy_threads(cluster.scheduler, f"{problem} is not answered: {error}")) from error
     if value != "made":
-        raise NotLinearizable(f"{problem} returns {value!r}, although 'made' was written before")
+        server = describe_origin(cluster.network.origins[cluster.scheduler.current.name])
+        raise NotLinearizable(f"{problem} returns {value!r}, although 'made' was written before; answered by {server}")
 
 
 def check_logs_are_saved_and_applied(cluster: SimulatedCluster) -> None:
@@ -181,13 +190,6 @@ def check_no_thread_is_forgotten(cluster: SimulatedCluster) -> None:
             raise NoProgress(
                 describe_busy_threads(cluster.scheduler, f"{task.name} waits for {task.why} and is not woken")
             )
-
-
-def check_history(workload: Workload) -> None:
-    """Raise NotLinearizable, with the conflicting answers, unless an order explains all answers."""
-    verdict = check(workload.history.operations())
-    if not verdict.is_linearizable:
-        raise NotLinearizable("\n".join(line for window in verdict.windows for line in describe(window)))
 
 
 def name_of(failure: Exception) -> str:
