@@ -1,21 +1,25 @@
 """`simulate --profile aimed` finds the mistakes of typical course projects, and accuses no safe form."""
 
 import io
+import os
 import random
 import re
 import subprocess
+import sys
 
 import pytest
 from course_projects import SAFE, VARIANTS, WRONG, edited_files, failures_of, make_copy
 from edited_rules import Edit
 from pages import ROOT
 from processes import command_line, environment
+from raw_sockets import free_addresses
 
 from raft_threads.learn.rules import RULES
 from raft_threads.learn.simulation import chaos
 from raft_threads.learn.simulation.aimed import AIMED_SECONDS, DRIFT
 from raft_threads.learn.simulation.primitives import Clock
 from raft_threads.learn.simulation.run import Plan, run
+from raft_threads.server.network.addresses import format_cluster
 
 LONG = pytest.mark.timeout(1800)
 
@@ -57,6 +61,30 @@ def test_a_lease_that_never_expires_fails_seeds_that_the_safe_form_passes(tmp_pa
     make_copy("lease: the safe form", tmp_path / "safe")
     assert set(failures_of(tmp_path / "wrong", range(6))[0].values()) == {"NotLinearizable"}
     assert not failures_of(tmp_path / "safe", range(6))[0]
+
+
+READ_AT_A_FOLLOWER = """
+import sys
+from raft_threads import Timing, parse_cluster
+from raft_threads.server.process.raft_server import KeyValueServer
+from raft_threads.state_machine import get_command, put_command
+
+n1, n2 = (KeyValueServer(name, parse_cluster(sys.argv[1]), name, timing=Timing(999, 999)) for name in ("n1", "n2"))
+with n1, n2:
+    n1.node.expire_election_timer()
+    with n1.node.monitor.lock:
+        n1.node.monitor.wait_until(lambda: n1.node.state.commit_index, float("inf"))
+    n1.node.propose(put_command("x", "1"), 50)
+    print(n2.node.read(get_command("x"), 50))
+"""
+
+
+def test_a_new_rpc_that_passes_the_simulator_works_on_real_sockets_too(tmp_path):
+    """ReadIndex names neither a candidate nor a leader as its sender."""
+    make_copy("follower reads: the safe form", tmp_path)
+    command = [sys.executable, "-c", READ_AT_A_FOLLOWER, format_cluster(free_addresses("n1", "n2"))]
+    ended = subprocess.run(command, cwd=tmp_path, env={**os.environ, "PYTHONPATH": ""}, capture_output=True, text=True)
+    assert '"value":"1"' in ended.stdout, ended.stderr
 
 
 def test_the_report_of_a_deposed_leaders_read_names_clients_servers_and_the_write_that_it_misses():
