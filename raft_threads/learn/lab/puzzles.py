@@ -36,7 +36,7 @@ class Puzzle(NamedTuple):
 
 THREE = {"servers": 3, "seed": 5}
 # When our run of Figure 8 gets to (b) (microseconds).
-FIGURE_8_B = 561000
+FIGURE_8_B = 604000
 WRITE = ["put", "x", "1", "n2"]
 
 

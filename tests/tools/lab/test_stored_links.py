@@ -8,7 +8,7 @@ from contextlib import closing
 from urllib.parse import quote
 
 import pytest
-from lab_page import says
+from lab_page import says, shows
 from web_site import local_lab
 
 from raft_threads.learn.lab.engine import Engine
@@ -89,3 +89,13 @@ def test_the_page_shows_the_scene_of_a_stored_link_and_so_does_the_link_that_it_
         browser.until("location.hash.includes('version')")
         browser.open(browser.ask("location.href"))
         says(browser, "(d) S1 crashed")
+
+
+def test_a_stored_link_into_the_puzzle_of_figure_8_still_has_its_card(browser):
+    time, count = SCENES["figure-8"][1]
+    run = {"play": "figure-8", "scene": 1, "without": "F2.Leaders.4"}
+    link = {"run": run, "acts": [[time, "crash", "S5"]], "time": time + 1, "count": count + 50, "puzzle": 5}
+    with local_lab() as url:
+        browser.open(f"{url}#{quote(json.dumps(link))}")
+        shows(browser, "[data-server=S5][data-role=down]")
+        shows(browser, ".puzzle")

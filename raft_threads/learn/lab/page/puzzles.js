@@ -16,7 +16,9 @@ export class Puzzle {
 
   // Whether the card is true of a run. It is about one rule, which is left out or put back, and counts on the given acts.
   isAbout({ run: { without }, acts }) {
-    return (!without || without === this.rule) && String(acts.slice(0, this.given.length)) === String(this.given);
+    // In a stored link, the figure may get to the given acts at another time.
+    const untimed = (some) => String(some.slice(0, this.given.length).map((act) => act.slice(1)));
+    return (!without || without === this.rule) && untimed(acts) === untimed(this.given);
   }
 
   // Whether the moment on screen is before one of the given acts.
