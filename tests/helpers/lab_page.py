@@ -14,9 +14,10 @@ from raft_threads.learn.lab.puzzles import PUZZLES
 WILLING_CLIPBOARD = "navigator.clipboard.writeText = async () => {}"
 
 
-def open_at(page: Browser, url: str, time: int, acts: Any = (), **run: Any) -> None:
+def open_at(page: Browser, url: str, time: int, acts: Any = (), version: Any = 2, **run: Any) -> None:
     """Open the link to a moment (microseconds) of a run."""
-    page.open(f"{url}#{urllib.parse.quote(json.dumps({'run': run, 'acts': acts, 'time': time}))}")
+    link = {"run": run, "acts": acts, "time": time, "version": version}
+    page.open(f"{url}#{urllib.parse.quote(json.dumps(link))}")
 
 
 def pause_at(page: Browser, url: str, time: int, acts: Any = (), **run: Any) -> None:
@@ -81,6 +82,7 @@ def open_solved(page: Browser, url: str, number: int, before: Any = ()) -> None:
         "acts": acts,
         "time": acts[-1][0] + 200_000,
         "puzzle": number,
+        "version": 2,
     }
     page.open(f"{url}#{urllib.parse.quote(json.dumps(link))}")
     page.until("document.body?.dataset.lost")

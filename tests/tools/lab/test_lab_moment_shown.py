@@ -113,6 +113,8 @@ def test_after_two_leaders_the_run_goes_on_with_its_logs_and_ordinary_headlines(
     page.until("!/violated/.test(document.querySelector('h1').textContent)")
     assert "x=1" in text_of(page, ".log-card") and page.ask(colour) != red
     assert not page.ask("document.querySelector('[data-do=go-on]')")
+    shows_no_votes = "![...document.querySelectorAll('svg text')].some((each) => each.textContent.startsWith('votes'))"
+    page.until(shows_no_votes)
     assert box_of(page, ".log-card")["bottom"] <= box_of(page, "footer")["top"]
 
 

@@ -98,7 +98,7 @@ def test_a_reader_who_has_taken_a_figure_over_can_do_so_again_earlier(page: Brow
 
 
 def test_a_stored_link_still_takes_over_at_its_scene(page: Browser, url: str) -> None:
-    pause_at(page, url, 561_002, [[561_001, "crash", "S2"]], play="figure-8", scene=1)
+    pause_at(page, url, 561_002, [[561_001, "crash", "S2"]], version=None, play="figure-8", scene=1)
     says(page, "S2 crashes")
     assert page.ask("document.querySelector('[data-role=leader]').dataset.server") == "S5"
 

@@ -19,7 +19,8 @@ export function counted(name, state, time, isOfVotes = false) {
   const isNew = (since) => seen - since < 2 * state.took;
   const hasJustWon = isNew(server.won) && !(server.decided?.at > server.won);
   const hasRival = Object.values(state.servers).some((other) => other !== server && other.role === "leader" && other.term === server.term);
-  if (server.role === "candidate" || (server.role === "leader" && (isOfVotes || hasRival || hasJustWon))) {
+  const hasCommitted = server.log.some(({ index, term }) => term === server.term && index <= server.commit);
+  if (server.role === "candidate" || (server.role === "leader" && (isOfVotes || (hasRival && !hasCommitted) || hasJustWon))) {
     return { what: "votes", title: `votes for ${name}`, yes: yes(server.votes, Boolean) };
   }
   if (server.role !== "leader") return undefined;

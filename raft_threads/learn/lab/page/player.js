@@ -28,8 +28,8 @@ export function placeOf(hash) {
     const isRun = run.constructor === Object && [run.play, run.without].every((name) => typeof (name ?? "") === "string");
     const areActs = acts.every((act) => Array.isArray(act) && Number.isInteger(act[0]) && typeof act[1] === "string");
     const areNumbers = Number.isFinite(time) && time >= 0 && [count ?? 0, puzzle ?? 0].every((number) => Number.isInteger(number) && number >= 0);
-    // A count of moments fits only the servers that told them (earlier_links.py).
-    if (count && !version) run.is_earlier = true;
+    // Times of acts and a count of moments fit only the servers that they were made with (earlier_links.py).
+    if ((count || acts.length) && !version) run.is_earlier = true;
     return isRun && areActs && areNumbers ? { run, acts, time, count, puzzle } : undefined;
   } catch {
     return undefined;
