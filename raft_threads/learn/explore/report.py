@@ -91,9 +91,8 @@ def _report_all_clear(search: Search, servers: Optional[int]) -> None:
     _paragraph(proof if is_only_section_5 else f"{proof} {limits}")
     never_run = f"The search has never run {'§6 to §8, ' * is_only_section_5}{_NEVER_RUN}."
     _paragraph(f"{never_run} To check the same properties on threaded servers:")
-    # The other profiles change the members, and with them the size.
-    size = [] if servers is None else ["--servers", str(servers), "--profile", "figure-2"]
-    print(MARGIN + hint("simulate", "--properties-only", "--seeds", "0:100", *size))
+    size = [] if servers is None else ["--servers", str(servers)]
+    print(MARGIN + hint("simulate", "--properties-only", *size, "--profile", "aimed", "--seeds", "0:200"))
     if is_project():
         _paragraph("The tests demand the paper's own rules, so those of a rule that you have changed will fail:")
         print(MARGIN + to_type([PYTHON_IN_VENV, "-m", "pytest", "tests/paper"]))

@@ -8,6 +8,7 @@ import traceback
 from bdb import BdbQuit
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from itertools import takewhile
 from pathlib import Path
 from typing import Any, Optional
 
@@ -19,7 +20,7 @@ from raft_threads.learn.simulation.chaos import Chaos, profile_named
 from raft_threads.learn.simulation.client import client_of
 from raft_threads.learn.simulation.client_history import NotLinearizable, describe_origin
 from raft_threads.learn.simulation.cluster import SimulatedCluster
-from raft_threads.learn.simulation.reports import describe_busy_threads, is_idle
+from raft_threads.learn.simulation.reports import DEEPEST, describe_busy_threads, describe_place, is_idle
 from raft_threads.learn.simulation.run_quietly import unlogged
 from raft_threads.learn.simulation.scheduler import SECOND
 from raft_threads.learn.simulation.stream import ONLY_A_DEPARTURE, is_departure
@@ -200,15 +201,21 @@ def name_of(failure: Exception) -> str:
 
 
 def evidence_of(failure: Exception, cluster: SimulatedCluster) -> Sequence[str]:
-    """Return the two states that show `failure`, or else all states, after the line of a rule that raised it."""
+    """Return the two states that show `failure`, or else all states, after the lines of a server that raised it."""
     if isinstance(failure, InvariantViolation) and failure.evidence:
         return failure.evidence
     if isinstance(failure, NotLinearizable):  # its text has the answers, and the states at the end don't explain them
         return ()
-    raised_at = traceback.extract_tb(failure.__traceback__)[-1]
-    place = f"raised at {Path(raised_at.filename).name}:{raised_at.lineno} in {raised_at.name}: {raised_at.line}"
-    is_of_a_rule = Path(raised_at.filename).parent == Path(raft_threads.__file__).parent
-    return [*[place] * is_of_a_rule, *cluster.stream.latest_states()]
+    return [*_where_it_was_raised(failure), *cluster.stream.latest_states()]
+
+
+def _where_it_was_raised(failure: Exception) -> list[str]:
+    """Return the innermost lines of an exception of a rule or a server. Those of our own checks would say nothing."""
+    package = Path(raft_threads.__file__).parent
+    frames = [each for each in traceback.extract_tb(failure.__traceback__) if package in Path(each.filename).parents]
+    of_the_server = list(takewhile(lambda each: package / "learn" not in Path(each.filename).parents, frames[::-1]))
+    places = map(describe_place, [] if isinstance(failure, SafetyViolation) else of_the_server[:DEEPEST])
+    return [f"{'called from' if depth else 'raised at'} {place}" for depth, place in enumerate(places)]
 
 
 def report(plan: Plan, cluster: SimulatedCluster, failure: Exception) -> str:

@@ -175,7 +175,7 @@ def test_a_rule_for_five_servers_is_not_judged_stuck_with_three(say, monkeypatch
         assert "This run has" not in in_one_line(say("run_demo.py explore --servers 3").out)
         said = say("run_demo.py explore --servers 5")
     assert said.code == 0 and "the cluster recovers" in said.out and "The members never change" in in_one_line(said.out)
-    assert "simulate --properties-only --seeds 0:100 --servers 5 --profile figure-2\n" in said.out
+    assert "simulate --properties-only --servers 5 --profile aimed --seeds 0:200\n" in said.out
 
 
 @pytest.mark.parametrize("servers", [2, 3, 4, 5])

@@ -100,6 +100,12 @@ def test_the_report_of_a_deposed_leaders_read_names_clients_servers_and_the_writ
     assert "lines " not in report and "process " not in report
 
 
+def test_an_exception_in_a_servers_own_code_is_reported_with_its_line_and_its_caller():
+    with Edit("server.node.state_from", "saved.current_term,\n", "saved.comit_index,\n").in_place():
+        report = first_failure(seeds=1).report
+    assert re.search(r"raised at node.py:\d+ in state_from: .*\n +called from node.py:\d+ in _load", report), report
+
+
 def test_the_clients_of_other_profiles_are_named_as_on_the_network():
     wrong = Edit("state_machine.KeyValueStore.query", "self.items.get(", "{}.get(")
     with wrong.in_place(), pytest.MonkeyPatch.context() as patch:
