@@ -11,7 +11,7 @@ from raft_threads.messages import AppendEntries, TimeoutNow
 from raft_threads.server.events import events
 from raft_threads.server.options import Options
 from raft_threads.state import Role
-from raft_threads.state_machine import put_command
+from raft_threads.state_machine import get_command, put_command
 
 PUT = put_command("x", "1")
 
@@ -319,3 +319,17 @@ def test_a_leaders_snapshot_ends_the_wait_for_a_followers_own(cluster):
     cluster.heal()
     cluster.run_for(5)
     assert outcome == [3]
+
+
+@pytest.mark.beyond_the_paper
+def test_a_read_that_needs_no_heartbeats_is_answered_once_the_read_before_it_is_given_up(cluster, monkeypatch):
+    """With a reader's lease, a later read may be ready before an earlier one."""
+    n1 = cluster.node(cluster.elect("n1"))
+    cluster.wait_until_applied_everywhere()
+    cluster.isolate("n1")
+    first = outcome_of(cluster, lambda: n1.read(get_command("x"), 0.1))
+    cluster.run_for(0.01)
+    monkeypatch.setattr("raft_threads.reads.begin_read", lambda state: 0)
+    second = outcome_of(cluster, lambda: n1.read(get_command("x"), 5))
+    cluster.run_for(0.1)
+    assert isinstance(first[0], NotExecuted) and isinstance(second[0], bytes)
