@@ -110,6 +110,8 @@ class Scheduler:
         self.tasks: dict[Task, None] = {self.main: None}
         # Makes a report of a problem, while all threads are still where it came up.
         self.describe: Callable[[str], str] = lambda problem: problem
+        # The same for a livelock, in which dozens of waiting threads would bury the one that keeps running.
+        self.describe_livelock: Callable[[str], str] = lambda problem: self.describe(problem)
         # Called for each thread that stalls, with the time in nanoseconds.
         self.tell_of_stall: Callable[[Task, int], None] = lambda task, stall_ns: None
         # Called before the clock advances: no thread has work left at this moment.
@@ -274,7 +276,7 @@ class Scheduler:
 
     def _interrupt(self, me: Task) -> None:
         if self.steps - self._step_of_instant > MOST_STEPS_AT_ONE_INSTANT:
-            self.fail(Livelock(self.describe(f"{MOST_STEPS_AT_ONE_INSTANT} steps, and the clock did not move")))
+            self.fail(Livelock(self.describe_livelock(f"{MOST_STEPS_AT_ONE_INSTANT} steps, and the clock did not move")))
         self._countdown = self.policy.points_to_next_interruption()
         if me is self.main:
             return

@@ -106,6 +106,15 @@ def test_an_exception_in_a_servers_own_code_is_reported_with_its_line_and_its_ca
     assert re.search(r"raised at node.py:\d+ in state_from: .*\n +called from node.py:\d+ in _load", report), report
 
 
+def test_a_commit_index_beyond_the_log_is_reported_with_the_thread_that_never_rests(monkeypatch):
+    monkeypatch.setattr("raft_threads.learn.simulation.scheduler.MOST_STEPS_AT_ONE_INSTANT", 5000)
+    beyond = Edit("server.node.state_from", "commit_index=start.last_included_index", "commit_index=1000")
+    with beyond.in_place():
+        report = first_failure(seeds=1).report
+    assert re.search(r"/apply runs; it has work if there is a committed entry to apply", report), report
+    assert "commit_index 1000" in report and "waits until" not in report
+
+
 def test_the_clients_of_other_profiles_are_named_as_on_the_network():
     wrong = Edit("state_machine.KeyValueStore.query", "self.items.get(", "{}.get(")
     with wrong.in_place(), pytest.MonkeyPatch.context() as patch:
