@@ -280,6 +280,21 @@ def test_without_a_rule_a_figure_plays_until_something_is_lost_or_says_why_it_st
     assert not turns or turns == told[-1:] and turns[0]["why"].endswith("."), turns
 
 
+@pytest.mark.parametrize("name, rule", [("figure-8", "F2.Leaders.1"), ("figure-12", "S7.4")])
+def test_what_stands_in_for_a_missing_rule_forgets_no_wake_up(name: str, rule: str) -> None:
+    assert "does not wake" not in str(played_with(play=name, without=rule).moments.told)
+
+
+def test_a_leader_without_idle_heartbeats_still_answers_a_read() -> None:
+    with closing(Run(Settings(servers=3, without="F2.Leaders.1"))) as lab:
+        while not lab.moments.leaders():
+            lab.go_to(lab.now + 10_000)
+        lab.go_to(lab.now + 80_000)
+        lab.act("get", "x", lab.moments.leaders()[0])
+        lab.go_to(lab.now + 100_000)
+        assert any(moment.get("what") == "answers a read" for moment in lab.moments.told)
+
+
 def test_figure_8_without_its_rule_loses_a_committed_entry() -> None:
     """§5.4.2: S1 commits entry 2 in (c), and in (d) S5 leads without it."""
     played = played_with(play="figure-8", without="F2.Leaders.4")

@@ -296,6 +296,7 @@ def test_without_any_one_rule_a_caption_says_only_what_the_picture_shows(page: B
     pictures: dict[str, list[list[str]]] = {}  # most rules change nothing, so their runs are drawn only once
     for rule in RULES:
         moments = played(play=name, without=rule)
+        assert "does not wake" not in str(moments), rule  # that would be a slip of the code that stands in for the rule
         scenes = {count: moment for count, moment in enumerate(moments, 1) if "title" in moment}
         claims = CLAIMS[name].strip().split("\n\n")
         drawn = moments[: max(scenes, default=0)]

@@ -336,10 +336,13 @@ def wait_for_votes_forever(self: ElectionThread) -> float:
     schedule=a_leader_sends_heartbeats,
 )
 def send_no_heartbeats(self: PeerThread) -> None:
-    """A leader that has no entries to send sends nothing."""
-    if self._state.role is Role.LEADER and not replication.has_entries_for(self._state, self.peer):
+    """An idle leader sends nothing."""
+    is_idle = self._state.role is Role.LEADER and not replication.has_entries_for(self._state, self.peer)
+    if is_idle and not self._read_or_transfer_waits():
         self.heartbeat_at = self.contact.sent_at = self._monitor.now() + self._monitor.timing.heartbeat_interval
     else:
+        self.contact.sent_at = self._monitor.now()  # that may be earlier than above, so wake the heartbeat thread
+        self._monitor.react()
         _work(self)
 
 

@@ -172,6 +172,7 @@ def discard_first(self: SnapshotThread) -> None:
     """A server discards the entries before it writes the snapshot."""
     if self.captured is not None:
         compaction.discard_what_it_replaces(self._state, self.captured.metadata)
+        self._monitor.react()
         self._disk.save()
     _work(self)
 
