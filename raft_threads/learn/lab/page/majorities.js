@@ -15,12 +15,14 @@ export function counted(name, state, time, isOfVotes = false) {
   const server = state.servers[name];
   const yes = (values, test) => Object.keys(values ?? {}).filter((each) => test(values[each]));
   // What was decided just now stays in sight.
-  const seen = time <= state.scene?.t ? state.scene.shows : time;
+  const isScene = time <= state.scene?.t;
+  const seen = isScene ? state.scene.shows : time;
   const isNew = (since) => seen - since < 2 * state.took;
   const hasJustWon = isNew(server.won) && !(server.decided?.at > server.won);
   const hasRival = Object.values(state.servers).some((other) => other !== server && other.role === "leader" && other.term === server.term);
-  const hasCommitted = server.log.some(({ index, term }) => term === server.term && index <= server.commit);
-  if (server.role === "candidate" || (server.role === "leader" && (isOfVotes || (hasRival && !hasCommitted) || hasJustWon))) {
+  // Once a rival has committed, its votes are old news, except to a caption that explains the two leaders.
+  const hasMovedOn = !isScene && server.log.some(({ index, term }) => term === server.term && index <= server.commit);
+  if (server.role === "candidate" || (server.role === "leader" && (isOfVotes || (hasRival && !hasMovedOn) || hasJustWon))) {
     return { what: "votes", title: `votes for ${name}`, yes: yes(server.votes, Boolean) };
   }
   if (server.role !== "leader") return undefined;
