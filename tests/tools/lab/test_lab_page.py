@@ -448,7 +448,8 @@ def test_the_clock_stops_by_itself_before_a_move_that_can_not_wait(page: Browser
     puzzle = PUZZLES[number - 1]
     before = list(takewhile(lambda move: not move.too_late, puzzle.moves))
     acts = [*puzzle.given, *([move.time, *move.act] for move in before)]
-    link = {"run": {**puzzle.run, "without": puzzle.rule}, "acts": acts, "time": puzzle.begins, "puzzle": number - 1}
+    run = {**puzzle.run, "without": puzzle.rule}
+    link = {"run": run, "acts": acts, "time": puzzle.begins, "puzzle": number - 1, "version": 2}
     page.open(f"{url}#{urllib.parse.quote(json.dumps(link))}")
     page.until(f"document.body?.dataset.time == {puzzle.begins}")
     for key in "+++ ":
