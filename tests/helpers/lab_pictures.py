@@ -61,7 +61,7 @@ def frame_times(moments: list[dict[str, Any]]) -> Iterator[tuple[int, int]]:
 
 def picture(page: Browser, url: str, link: dict[str, Any]) -> Image.Image:
     """Return the lecture view at the moment that `link` names."""
-    page.open(f"{url}#{urllib.parse.quote(json.dumps(link))}")
+    page.open(f"{url}#{urllib.parse.quote(json.dumps({**link, 'version': 2}))}")
     page.until("document.querySelector('.track .ground')")
     # In a picture, they would be no controls.
     page.ask("document.querySelectorAll('.show-all, .controls').forEach((each) => (each.style.display = 'none'))")
@@ -81,9 +81,7 @@ def write_pictures(page: Browser, url: str) -> None:
     page.call("Emulation.setDeviceMetricsOverride", **{**SIZE, "width": 1024, "height": 640})
     figure = {"run": {"play": "figure-11"}, "acts": []}
     count, scene = next(each for each in enumerate(moments_of(page, figure), 1) if each[1].get("scene") == 1)
-    picture(page, url, {**figure, "time": scene["t"], "count": count, "version": 2}).save(
-        PICTURES / "joint-consensus.webp"
-    )
+    picture(page, url, {**figure, "time": scene["t"], "count": count}).save(PICTURES / "joint-consensus.webp")
 
 
 def main() -> None:

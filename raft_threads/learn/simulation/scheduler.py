@@ -276,7 +276,8 @@ class Scheduler:
 
     def _interrupt(self, me: Task) -> None:
         if self.steps - self._step_of_instant > MOST_STEPS_AT_ONE_INSTANT:
-            self.fail(Livelock(self.describe_livelock(f"{MOST_STEPS_AT_ONE_INSTANT} steps, and the clock did not move")))
+            problem = f"{MOST_STEPS_AT_ONE_INSTANT} steps, and the clock did not move"
+            self.fail(Livelock(self.describe_livelock(problem)))
         self._countdown = self.policy.points_to_next_interruption()
         if me is self.main:
             return

@@ -59,7 +59,8 @@ def link_to(number: int) -> str:
     """Return the end of the lab's address that begins another puzzle."""
     puzzle = PUZZLES[number]
     run = {**puzzle.run, "without": puzzle.rule}
-    return f"#{quote(json.dumps({'run': run, 'acts': puzzle.given, 'time': puzzle.begins, 'puzzle': number}))}"
+    link = {"run": run, "acts": puzzle.given, "time": puzzle.begins, "puzzle": number, "version": 2}
+    return f"#{quote(json.dumps(link))}"
 
 
 def games() -> list[tuple[int, ...]]:
