@@ -835,3 +835,10 @@ def test_each_frame_of_the_readmes_picture_lasts() -> None:
     """Browsers show a frame of 0 ms for 100 ms. tests/helpers/lab_pictures.py makes the file."""
     frames = (ROOT / "docs/pictures/lab.webp").read_bytes().split(b"ANMF")[1:]
     assert min(int.from_bytes(frame[16:19], "little") for frame in frames) >= 100
+
+
+def test_no_test_hears_the_complaints_of_the_page_that_the_last_test_left_open(page: Browser) -> None:
+    page.open("data:text/html,<script>setInterval(() => { throw 'its lab has stopped' })</script>")
+    page.reset()
+    page.ask("new Promise((resolve) => setTimeout(resolve, 20))")  # timers run in their order, so it would have thrown
+    assert not page.complaints()
