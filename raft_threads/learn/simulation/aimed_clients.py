@@ -97,11 +97,8 @@ class AimedClients:
 
     def write(self, server: str) -> bool:
         """Write at `server`, and return whether that is acknowledged. If so, return at that very moment."""
-        scheduler, value = self._cluster.scheduler, self._next_value()
-        writer = self._begin_write(server, value)
-        writer.joiners.append(scheduler.current)
-        while not writer.done:
-            scheduler.park(f"the end of {writer.name}")
+        value = self._next_value()
+        self._cluster.scheduler.join(self._begin_write(server, value))
         return value in self._acknowledged
 
     def begin_write(self, server: str) -> None:

@@ -249,9 +249,7 @@ class Thread:
             raise RuntimeError("cannot join thread before it is started")
         if self._task is scheduler.current:
             raise RuntimeError("cannot join current thread")
-        while not self._task.done:
-            self._task.joiners.append(scheduler.current)
-            scheduler.park(f"the end of {self.name}")
+        scheduler.join(self._task)
 
     def is_alive(self) -> bool:
         """Return whether the thread has started and not ended."""

@@ -212,6 +212,12 @@ class Scheduler:
 
     # Waiting and waking
 
+    def join(self, task: Task) -> None:
+        """Wait until `task` has ended."""
+        while not task.done:
+            task.joiners.append(self.current)
+            self.park(f"the end of {task.name}")
+
     def park(self, why: str, timeout_ns: Optional[int] = None) -> bool:
         """Wait until another thread wakes this one. Return False if `timeout_ns` nanoseconds pass first."""
         refuse_to_wait_at_a_prompt(why)
