@@ -165,14 +165,17 @@ def came_too_early(connection: Connection) -> bool:
 
 
 class Seen:
-    """What one call has seen of the servers. It decides which hint the call's error gets."""
+    """What one call has seen of the servers. It decides what the call's error says."""
 
     def __init__(self) -> None:
         # The addresses that the call has tried, and whether each has answered.
         self.asked: dict[Address, bool] = {}
         # Whether a server has accepted the request as leader, even if it had no result in time.
         self.leader_answered = False
-        # Whether the error to report is that a server turns us away, or that its state machine has failed.
+        # The error to report, and whether it will last: a server has stopped, or has said why it rejects us.
+        self.problem = ""
+        self.is_lasting = False
+        # Whether that error is that a server turns us away, or that its state machine has failed.
         self.knows_cause = False
 
     def note_progress(self, is_working: bool) -> bool:

@@ -116,7 +116,6 @@ class LeaderRequests:
         """
         doubt: Optional[str] = None
         hint: Optional[Address] = None
-        problem, is_lasting = "", False
         seen = Seen()
         failures = timeouts = 0
         began = self._time.monotonic()
@@ -128,10 +127,7 @@ class LeaderRequests:
             except _NoAnswer as answer:
                 hint = answer.hint
                 timeouts += left - deadline.remaining() >= stretch * min(CONNECT_TIMEOUT, ATTEMPT_TIMEOUT)
-                if not problem or _says_more(answer, is_lasting, deadline):
-                    problem = str(answer)
-                    is_lasting = isinstance(answer.__cause__, HelloRejected) or problem.startswith(MACHINE_FAILED)
-                    seen.knows_cause = is_lasting or isinstance(answer.__cause__, TurnedAway)
+                problem = _problem_to_report(answer, seen, deadline)
                 if answer.outcome is Outcome.SESSION_EXPIRED:
                     raise (SessionExpired(problem) if doubt is None else no_result(problem, doubt)) from answer
                 if answer.outcome is Outcome.UNKNOWN:
@@ -266,15 +262,18 @@ def _is_working(connect: Connect, runtime: Runtime, address: Address, request: M
     return isinstance(answer, Progress) and answer.working
 
 
-def _says_more(answer: _NoAnswer, earlier_is_lasting: bool, deadline: Deadline) -> bool:
-    """Return whether to report `answer` instead of an earlier problem.
+def _problem_to_report(answer: _NoAnswer, seen: Seen, deadline: Deadline) -> str:
+    """Return the text of `answer`, or an earlier problem if that says more. `seen` remembers it.
 
-    That a server does not lead must not hide a lasting one: that another has stopped, or rejects us. Nor must our own
-    timeout.
+    That a server does not lead must not hide a lasting problem. Nor must our own timeout.
     """
-    if answer.final or answer.outcome is not Outcome.NOT_LEADER:
-        return True
-    return deadline.remaining() > 0 and not earlier_is_lasting
+    says_little = answer.outcome is Outcome.NOT_LEADER and not answer.final
+    if seen.problem and says_little and (seen.is_lasting or deadline.remaining() <= 0):
+        return seen.problem
+    seen.problem = str(answer)
+    seen.is_lasting = isinstance(answer.__cause__, HelloRejected) or seen.problem.startswith(MACHINE_FAILED)
+    seen.knows_cause = seen.is_lasting or isinstance(answer.__cause__, TurnedAway)
+    return seen.problem
 
 
 def how_many_answered(answered: int, asked: int) -> str:
