@@ -74,7 +74,7 @@ def is_on_the_path(file: str, name: str) -> bool:
 
 def is_project() -> bool:
     """Return whether this package is in a checkout of the project, and not installed elsewhere."""
-    return (PROJECT / "run_demo.py").exists()
+    return os.path.exists(PROJECT / "run_demo.py")  # `Path.exists` raises if this user may not enter the folder
 
 
 def pages() -> str:
