@@ -1,5 +1,6 @@
 """What a program of docs/your-own.md has: its state machine, and real servers around it."""
 
+import functools
 import threading
 from contextlib import contextmanager
 
@@ -31,6 +32,16 @@ class Counter:
 def counter_with(**methods):
     """Return a Counter that has other `methods`."""
     return type("Mine", (Counter,), methods)()
+
+
+def logged(method):
+    """Decorate `method`, as a logger or a timer would."""
+
+    @functools.wraps(method)
+    def wrapper(*arguments, **named):
+        return method(*arguments, **named)
+
+    return wrapper
 
 
 def new_server(directory, machine=None, cluster=None, **options):

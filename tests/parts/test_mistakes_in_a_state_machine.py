@@ -30,6 +30,7 @@ from raft_threads.timing import Timing
 
 def raises(error):
     def method(*arguments):
+        list(arguments)  # a `restore` that ignores its records is a stub, and never called
         raise error
 
     return method

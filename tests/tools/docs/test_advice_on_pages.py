@@ -111,7 +111,7 @@ def test_starting_a_server_with_sqlite_twice_loses_nothing(tmp_path):
 
 class ForgetfulCounter(Counter):
     def restore(self, records):
-        self.total = 0
+        self.total = len(records[1:])
 
 
 @pytest.mark.parametrize("seed", range(10))
