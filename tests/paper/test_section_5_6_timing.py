@@ -1,6 +1,7 @@
 """§5.6: broadcast time << election timeout, which is random (§5.2)."""
 
 import random
+from dataclasses import replace
 
 import pytest
 
@@ -60,8 +61,16 @@ def test_times_that_cannot_work_together_are_refused(shortest, longest, heartbea
 
 def test_a_request_waits_for_the_shortest_election_timeout_unless_it_has_a_timeout_of_its_own():
     """§5.6: So only the ratio of the times matters, however long they are."""
-    assert (Timing().rpc_timeout, Timing(3, 6).rpc_timeout, Timing(3, 6, rpc_timeout=1).rpc_timeout) == (0.150, 3, 1)
-    assert Timing(1.0, 2.0, rpc_timeout=Timing().rpc_timeout).rpc_timeout == 0.150
+    timings = Timing(), Timing(3, 6), Timing(3, 6, rpc_timeout=1), Timing(3, 6, rpc_timeout=Timing().reply_timeout)
+    assert [timing.reply_timeout for timing in timings] == [0.150, 3, 1, 0.150]
+
+
+def test_a_copy_with_longer_election_timeouts_waits_longer_for_replies_unless_that_time_was_set():
+    """§5.6: `replace` copies every field. If an unset one held 0.15 s, a slow link would elect no leader."""
+    longer = {"election_timeout_min": 5, "election_timeout_max": 10}
+    assert replace(Timing(), **longer).reply_timeout == 5
+    assert replace(Timing(rpc_timeout=0.150), **longer).reply_timeout == 0.150
+    assert Timing().rpc_timeout is None
 
 
 @pytest.mark.parametrize("seconds", [0, -1, float("nan"), float("inf")])

@@ -43,8 +43,8 @@ def roll_call(monitor: Monitor, is_enough: Callable[[set[str]], bool], deadline:
         accounted_for = {*answering(), *monitor.contacts.unreachable(), *monitor.contacts.with_lost_entries()}
         return is_over() or accounted_for.issuperset(state.peers)
 
-    # A slow peer may first have to answer an earlier request, and each may take up to `rpc_timeout` (§5.6).
-    slowest_answer_at = monitor.now() + 2 * monitor.timing.rpc_timeout
+    # A slow peer may first have to answer an earlier request, and each may take up to `reply_timeout` (§5.6).
+    slowest_answer_at = monitor.now() + 2 * monitor.timing.reply_timeout
     monitor.wait_until(is_over, min(deadline, monitor.now() + ROLL_CALL_TIMEOUT))
     monitor.wait_until(none_is_only_slow, min(deadline, slowest_answer_at))
     return answering()
