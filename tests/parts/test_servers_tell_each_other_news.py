@@ -5,13 +5,14 @@ The servers are on real sockets, but in this process, so that the test can start
 
 import re
 import shutil
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 
 import pytest
 from processes import wait_until
 from raw_sockets import PATIENCE, RawClient, RawServer, free_addresses, hello_from, line
 
 from raft_threads import Client
+from raft_threads.log import COMMAND, LogEntry
 from raft_threads.server.events import events
 from raft_threads.server.events.recorder import EventRecorder
 from raft_threads.server.network import connection
@@ -20,6 +21,9 @@ from raft_threads.server.network.client_messages import Change
 from raft_threads.server.options import Options
 from raft_threads.server.process.raft_server import KeyValueServer
 from raft_threads.server.storage.durable_files import Directory
+from raft_threads.server.storage.file_storage import FileStorage
+from raft_threads.server.storage.state_format import format_object, format_term_and_vote
+from raft_threads.state_machine import put_command
 from raft_threads.timing import Timing
 
 pytestmark = pytest.mark.usefixtures("patient_clients")
@@ -211,6 +215,41 @@ def test_status_names_two_members_that_reject_each_other_and_the_way_out_keeps_t
         servers.start(name, FIVE)
     servers.elect("n2", *FIVE)
     assert notes() == "" and servers.client().get("x") == "1"
+
+
+def test_status_does_not_offer_that_way_out_for_a_server_whose_log_is_empty(servers, say):
+    """No election timer elapses here, so n2 has not met its peers yet, which would stop it."""
+    started(servers, THREE)
+    servers.stop(*THREE)
+    servers.start("n1", THREE)
+    servers.start("n2", THREE, "lost")
+    said = say("status", "--cluster", format_cluster(servers.addresses), "--timeout", str(PATIENCE)).err
+    assert re.fullmatch('n1 rejects n2, .* the log of n2 is empty, .* new id: see "Replace a server" .*\n', said)
+
+
+@pytest.mark.parametrize("killed_at", [None, "directories", "log", "server"])
+def test_a_member_of_format_2_that_has_never_saved_a_term_catches_up(servers, monkeypatch, killed_at):
+    """Also if the start that converts its directory is killed, just after it has replaced a file."""
+    for name in THREE:
+        directory = servers.folder / name
+        directory.mkdir()
+        term, entries = (0, []) if name == "n3" else (1, [LogEntry(1, 1, COMMAND, put_command("x", "1")).line])
+        (directory / "server").write_bytes(format_object({"format": 2, "cluster": "raft", "id": name}))
+        (directory / "term_and_vote").write_bytes(format_term_and_vote(term, None))
+        (directory / "log").write_bytes(b"".join(entries))
+    rename = Directory.rename
+
+    def killed_after(directory, old, new):
+        rename(directory, old, new)
+        if new == killed_at:
+            raise SystemExit
+
+    if killed_at:
+        with monkeypatch.context() as patch, ExitStack() as files, pytest.raises(SystemExit):
+            patch.setattr(Directory, "rename", killed_after)
+            files.enter_context(closing(FileStorage(servers.folder / "n3", "raft", "n3"))).load()
+    started(servers, THREE)
+    wait_until(lambda: servers.running["n3"].store.items == {"x": "1"}, "n3 does not catch up")
 
 
 @pytest.mark.parametrize(

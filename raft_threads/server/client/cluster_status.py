@@ -12,6 +12,7 @@ from typing import Optional
 from raft_threads.server.client.leader_requests import LONGEST_ATTEMPT_TIMEOUT, Deadline
 from raft_threads.server.client.one_cluster import other_clusters
 from raft_threads.server.client.server_reports import ServerReport, ask_each, ask_server
+from raft_threads.server.events.sentences import SECTION_ON_REPLACING
 from raft_threads.server.network.addresses import Address, parse_address, parse_cluster
 from raft_threads.server.network.client_messages import MembersReply, MembersRequest, Refusal
 from raft_threads.server.network.connection import CannotConnect, Connect, Connection, ConnectionLost
@@ -54,8 +55,9 @@ class ClusterStatus:
     def _rejections(self, reports: list[ServerReport]) -> list[str]:
         """Return a line for each server that rejects another one's directory, although both look healthy."""
         lists = {report.id: self._directories[report.id] for report in reports if report.id in self._directories}
+        empty = {report.id for report in reports if _has_an_empty_log(report)}
         return [
-            f'{one} rejects {other}, which it knows with "another data directory": see docs/troubleshooting.md'
+            _rejection(one, other, other in empty)
             for one, other in permutations(() if other_clusters(reports) else lists, 2)
             if other in lists[one] and not fits(lists[one][other], lists[other][other])
         ]
@@ -107,7 +109,7 @@ class ClusterStatus:
             for name, address in members.items()
             if not _is_up(listed.get(name)) and address != self._listed.get(name) and not address.is_everywhere
         }
-        reports = {name: report for name, report in listed.items() if name in members or _waits_to_be_added(report)}
+        reports = {name: report for name, report in listed.items() if name in members or _has_an_empty_log(report)}
         for name, report in self._ask(to_ask).items():
             if name not in reports or _is_up(report):
                 reports[name] = report
@@ -128,7 +130,7 @@ class ClusterStatus:
         )
         if members and report.id not in members:
             return add_it
-        if not members and report.address in self._without_members and _waits_to_be_added(report):
+        if not members and report.address in self._without_members and _has_an_empty_log(report):
             return f"{add_it}; {NEEDS_A_LEADER}"
         if report.id in self._listed and report.address != str(self._listed[report.id]):
             return f"{report.id} is at {report.address}, not at {self._listed[report.id]}; correct --cluster"
@@ -145,5 +147,16 @@ def _is_up(report: Optional[ServerReport]) -> bool:
     return report is not None and report.status is not None and report.status.id == report.id
 
 
-def _waits_to_be_added(report: ServerReport) -> bool:
+def _rejection(one: str, other: str, is_empty: bool) -> str:
+    """Return the line for `one`, which rejects `other`. The way out for a server with entries must not admit this."""
+    seen = f'{one} rejects {other}, which it knows with "another data directory"'
+    if is_empty:
+        return (
+            f"{seen}; the log of {other} is empty, so it may have lost its data: check its --data-dir, or else give "
+            f"it a new id: see {SECTION_ON_REPLACING}"
+        )
+    return f"{seen}: see docs/troubleshooting.md"
+
+
+def _has_an_empty_log(report: ServerReport) -> bool:
     return report.status is not None and report.status.last_log_index == 0
