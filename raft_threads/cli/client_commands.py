@@ -13,7 +13,7 @@ import sys
 from functools import partial
 from typing import Any, Callable
 
-from raft_threads.cli.cluster_options import add_cluster_arguments, add_timeout
+from raft_threads.cli.cluster_options import add_allow_anyone, add_cluster_arguments, add_timeout
 from raft_threads.cli.commands import Parsed
 from raft_threads.server.client.client import Client, RefusedByStore
 from raft_threads.server.client.cluster_status import NEEDS_A_LEADER
@@ -61,6 +61,7 @@ def add_command(
     """Add the parser of a command, with its positional arguments; return it. `run` executes the command."""
     parser = commands.add_parser(name, description=f"{purpose[0].upper()}{purpose[1:]}.")
     add_cluster_arguments(parser)
+    add_allow_anyone(parser)
     add_timeout(parser, timeout, f"{timeout:g}")
     for positional, explanation in positionals.items():
         parser.add_argument(positional, metavar=positional.upper(), help=explanation)
@@ -70,8 +71,14 @@ def add_command(
 
 def run_with_client(run: Run, arguments: argparse.Namespace) -> int:
     """Call `run` with a client of the cluster in `arguments`; return the exit code. Errors are one line."""
-    name, key = arguments.cluster_name, arguments.key_file
-    client = Client(arguments.cluster, cluster_name=name, key=key, timeout=arguments.timeout, runtime=RUNNING_TIME)
+    client = Client(
+        arguments.cluster,
+        cluster_name=arguments.cluster_name,
+        key=arguments.key_file,
+        allow_anyone=arguments.allow_anyone,
+        timeout=arguments.timeout,
+        runtime=RUNNING_TIME,
+    )
     with CLOCK.watching(), client:
         try:
             return interruptible(partial(run, client, arguments))

@@ -12,7 +12,13 @@ from functools import partial
 from typing import Any
 
 from raft_threads.cli.client_commands import DONE, add_command, run_with_client
-from raft_threads.cli.cluster_options import add_cluster_arguments, add_timeout, parse_name, parse_servers
+from raft_threads.cli.cluster_options import (
+    add_allow_anyone,
+    add_cluster_arguments,
+    add_timeout,
+    parse_name,
+    parse_servers,
+)
 from raft_threads.cli.commands import Parsed
 from raft_threads.server.client.client import Client
 from raft_threads.server.network.addresses import refuse_unreachable, split_list
@@ -54,6 +60,7 @@ def add_members(commands: Any) -> None:
     purpose = "show the cluster's servers, or change them"
     parser = commands.add_parser("members", description=f"{purpose.capitalize()}. Without a CHANGE, list them.")
     add_cluster_arguments(parser, required=False)
+    add_allow_anyone(parser)
     add_timeout(parser, None, "5; 60 for changes")
     run = partial(run_with_client, members)
     parser.set_defaults(parser=parser, complete=complete_members_arguments, run=run)
@@ -62,6 +69,7 @@ def add_members(commands: Any) -> None:
         action = actions.add_parser(name, help=help_text, description=f"{help_text.capitalize()}.")
         # Keep the options that were given before the change.
         add_cluster_arguments(action, required=False, name=argparse.SUPPRESS, key=argparse.SUPPRESS)
+        add_allow_anyone(action, argparse.SUPPRESS)
         add_timeout(action, argparse.SUPPRESS, "5; 60 for changes")
         if metavar:
             kind = parse_ids if name == "remove" else parse_members

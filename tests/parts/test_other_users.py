@@ -1,24 +1,32 @@
-"""On Linux, a server without a key file serves only its own user and root."""
+"""On Linux, a server without a key file serves only its own user and root, and a client calls no other user."""
 
 import errno
 import os
+import re
+import shutil
 import socket
+import subprocess
 import sys
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
-from processes import run_code, wait_until
+from doubles import Background
+from processes import environment, run_code, wait_until
 from raw_sockets import HELLO, PATIENCE, RawClient, free_addresses, line
 
-from raft_threads import Client
-from raft_threads.learn.clusters.free_ports import is_free
-from raft_threads.server.network.addresses import format_cluster
+from raft_threads import Client, NotExecuted, Timing
+from raft_threads.learn.clusters.free_ports import is_free, tells_users_apart
+from raft_threads.server.events.log_lines import LogLines
+from raft_threads.server.network import connection, local_users
+from raft_threads.server.network.addresses import Address, format_cluster
+from raft_threads.server.network.client_messages import Hello
 from raft_threads.server.network.keys import ClusterKey
 from raft_threads.server.network.rpc_server import CannotListen
 from raft_threads.server.process.raft_server import KeyValueServer
 
-pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="only Linux tells who has connected")
+pytestmark = pytest.mark.skipif(not tells_users_apart(), reason="this system does not tell who has connected")
 needs_root = pytest.mark.skipif(sys.platform != "linux" or os.geteuid() != 0, reason="only root can become a user")
 ALICE, BOB = 60001, 60002
 KEY_FILE = str(Path(__file__).parents[1] / "helpers" / "keys" / "cluster.pem")
@@ -141,6 +149,190 @@ def test_a_server_tells_nothing_to_another_users_program_at_a_peers_port(tmp_pat
         assert accepted.recv(4096) == b""
 
 
+@needs_root
+def test_a_server_whose_peer_is_behind_another_users_proxy_names_both_ways_out(tmp_path, caplog):
+    caplog.set_level("INFO")
+    addresses = free_addresses("n1", "n2")
+    with listener_of(BOB, addresses["n2"]), KeyValueServer("n1", addresses, tmp_path, observers=[LogLines()]):
+        wait_until(lambda: re.search("another user.* --key-file.* --allow-anyone", caplog.text), "n1 gives no advice")
+
+
+def test_a_connection_that_linux_has_forgotten_is_dropped_and_no_user_is_accused(tmp_path, caplog):
+    """That takes a minute, as when a follower stands at a breakpoint. TCP_LINGER2 makes it a second."""
+    caplog.set_level("DEBUG")
+    address = free_addresses("n1")["n1"]
+    server = KeyValueServer("n1", {"n1": address}, tmp_path)
+    with RawClient(address) as caller:
+        caller.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_LINGER2, 1)
+        caller.send(PUT)
+        ends = f":{caller.socket.getsockname()[1]:04X} 0100007F:{address.port:04X}"
+    wait_until(lambda: ends not in Path("/proc/net/tcp").read_text(encoding="ascii"), "Linux remembers it")
+    with server:
+        wait_until(lambda: "connection from" in caplog.text, "n1 does not look at it")
+    assert "the other side has closed it" in caplog.text and "own user" not in caplog.text
+
+
+# Clients
+
+
+def listener_of(user, address, **options):
+    with sockets_of(user):
+        family = socket.AF_INET6 if ":" in address.host else socket.AF_INET
+        listener = socket.create_server(address, family=family, **options)
+    listener.settimeout(PATIENCE)
+    return listener
+
+
+@contextmanager
+def server_of(user, name, addresses, directory, **options):
+    """Run a server whose port belongs to `user`."""
+    with pytest.MonkeyPatch.context() as patch:
+        make = socket.socket.__init__
+
+        def as_user(*arguments, **named):
+            with sockets_of(user):
+                make(*arguments, **named)
+
+        patch.setattr(socket.socket, "__init__", as_user)
+        server = KeyValueServer(name, addresses, directory, **{"allow_anyone": True, **options})
+    with server:
+        yield server
+
+
+@pytest.fixture
+def as_alice(monkeypatch):
+    monkeypatch.setattr(os, "geteuid", lambda: ALICE)
+
+
+def heard_by(listener):
+    with listener.accept()[0] as accepted:
+        accepted.settimeout(PATIENCE)
+        return accepted.recv(4096)
+
+
+COMMANDS = ["put password secret", "get password", "members", "members remove n1", "transfer", "snapshot", "status"]
+
+
+@needs_root
+@pytest.mark.parametrize("command", COMMANDS)
+def test_a_command_sends_nothing_to_another_user_and_says_so_long_before_its_timeout(say, as_alice, command):
+    """The two other servers are down."""
+    addresses = free_addresses(*["n1"] if command == "snapshot" else ["n1", "n2", "n3"])
+    with listener_of(BOB, addresses["n1"]) as listener:
+        said = say(*command.split(), "--cluster", format_cluster(addresses), "--timeout", "3600")
+        assert heard_by(listener) == b""
+    assert said.code == (1 if command == "status" else 3)
+    assert re.fullmatch(f".* {addresses['n1']} belongs to another user, .* --allow-anyone .*\n", said.err)
+
+
+@needs_root
+@pytest.mark.parametrize("command", ["put x 1 {}", "status {}", "snapshot {}", "members {} list", "members list {}"])
+def test_a_command_calls_another_users_server_on_request(tmp_path, say, as_alice, command):
+    addresses = free_addresses("n1")
+    with server_of(BOB, "n1", addresses, tmp_path) as server:
+        wait_until(lambda: server.node.status().last_applied, "n1 does not lead")
+        said = say(f"{command.format('--allow-anyone')} --cluster {format_cluster(addresses)} --timeout {PATIENCE}")
+    assert (said.code, said.err) == (0, "")
+
+
+@needs_root
+@pytest.mark.parametrize(
+    "client, owner, has_key",
+    [(ALICE, ALICE, False), (ALICE, 0, False), (0, BOB, False), (ALICE, BOB, True)],
+    ids=["one's own server", "root's server", "root's client", "a key file"],
+)
+def test_a_client_needs_no_option_for(tmp_path, monkeypatch, client, owner, has_key):
+    monkeypatch.setattr(os, "geteuid", lambda: client)
+    addresses, key = free_addresses("n1"), ClusterKey(KEY_FILE) if has_key else None
+    with server_of(owner, "n1", addresses, tmp_path, key=key), Client(addresses, key=key, timeout=PATIENCE) as ours:
+        assert ours.increment("x") == 1
+
+
+@needs_root
+def test_a_client_waits_for_the_election_of_its_other_servers_if_one_port_is_another_users(tmp_path, as_alice):
+    addresses = free_addresses("n1", "n2", "n3")
+    with ExitStack() as stack:
+        listener = stack.enter_context(listener_of(BOB, addresses["n1"]))
+        n2, _ = (
+            stack.enter_context(server_of(0, name, addresses, tmp_path / name, timing=Timing(1000, 2000)))
+            for name in ("n2", "n3")
+        )
+        client = stack.enter_context(Client(addresses, timeout=PATIENCE))
+        total = Background(lambda: client.increment("x"))
+        assert [heard_by(listener) for _ in range(3)] == [b""] * 3
+        n2.node.expire_election_timer()
+        assert total.result() == 1
+
+
+def own_address():
+    """Return an address of this machine that is not on loopback. Connecting a UDP socket would choose only one."""
+    routes = Path("/proc/net/fib_trie").read_text(encoding="ascii")
+    hosts = [host for host in re.findall(r"(\S+)\s+/32 host LOCAL", routes) if not host.startswith("127.")]
+    return hosts[0] if hosts else pytest.skip("this machine has only loopback")
+
+
+@needs_root
+@pytest.mark.parametrize(
+    "host, dialled", [("::1", "::1"), ("::", "127.0.0.1"), ("0.0.0.0", "127.0.1.1"), ("0.0.0.0", None)]
+)
+def test_another_users_program_is_recognized_at_each_kind_of_address(as_alice, host, dialled):
+    if ":" in host and not has_ipv6():
+        pytest.skip("this machine has no IPv6")
+    port = free_addresses("n1")["n1"].port
+    with listener_of(BOB, Address(host, port), dualstack_ipv6=host == "::") as listener:
+        with pytest.raises(NotExecuted, match="belongs to another user"):
+            Client({"n1": Address(dialled or own_address(), port)}, timeout=PATIENCE).put("x", "1")
+        assert heard_by(listener) == b""
+
+
+@needs_root
+def test_another_users_program_is_recognized_if_it_is_bound_to_an_interface(as_alice):
+    address = free_addresses("n1")["n1"]
+    with listener_of(BOB, address) as listener:
+        listener.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, b"lo")
+        with socket.create_connection(address) as connected:
+            assert local_users.listener_is_stranger(connected)
+
+
+@needs_root
+@pytest.mark.parametrize("owner", [BOB, ALICE, 0])
+def test_a_program_that_stops_listening_after_it_has_accepted_is_still_known_by_its_owner(as_alice, owner):
+    address = free_addresses("n1")["n1"]
+    with listener_of(owner, address) as listener, socket.create_connection(address) as connected:
+        with sockets_of(owner):
+            accepted, _ = listener.accept()
+        listener.close()
+        with accepted:
+            assert local_users.listener_is_stranger(connected) == (owner == BOB)
+
+
+@needs_root
+def test_a_forwarder_of_roots_may_accept_as_another_user(as_alice):
+    """nginx and HAProxy do."""
+    address = free_addresses("n1")["n1"]
+    with listener_of(0, address) as listener, socket.create_connection(address) as connected:
+        with sockets_of(BOB):
+            accepted, _ = listener.accept()
+        with accepted:
+            assert not local_users.listener_is_stranger(connected)
+
+
+def redirected(here, there):
+    """Return what a client sees of a connection that does not end at the address `there` of this machine."""
+    return SimpleNamespace(family=socket.AF_INET, getsockname=lambda: (here, 9), getpeername=lambda: there)
+
+
+@needs_root
+def test_neither_a_redirected_port_nor_another_machine_counts_as_another_user(as_alice):
+    port, unused = (address.port for address in free_addresses("n1", "n2").values())
+    with listener_of(BOB, Address("0.0.0.0", port)):
+        assert not local_users.listener_is_stranger(redirected("127.0.0.1", ("127.0.0.1", unused)))
+        assert not local_users.listener_is_stranger(redirected("192.0.2.1", ("192.0.2.2", port)))
+
+
+# Systems that can't tell
+
+
 def without_netlink(monkeypatch, code):
     make = socket.socket.__init__
 
@@ -152,10 +344,40 @@ def without_netlink(monkeypatch, code):
     monkeypatch.setattr(socket.socket, "__init__", failing)
 
 
-def test_a_system_that_cannot_tell_the_user_serves_all_of_them(tmp_path, monkeypatch):
+def test_a_system_that_cannot_tell_the_user_serves_all_of_them_and_says_so(tmp_path, monkeypatch, caplog, as_alice):
     without_netlink(monkeypatch, errno.EPROTONOSUPPORT)
     with leading(tmp_path) as (server, addresses), Client(addresses, timeout=PATIENCE) as client:
         client.put("x", "1")
+    assert [message for message in caplog.messages if "every user" in message] == [f"n1 {local_users.SERVES_ALL_USERS}"]
+
+
+@pytest.mark.parametrize("can_tell", [True, False])
+def test_a_server_says_nothing_about_users_if_it_keeps_them_out_or_was_told_not_to(
+    tmp_path, monkeypatch, caplog, can_tell
+):
+    if not can_tell:
+        without_netlink(monkeypatch, errno.EPROTONOSUPPORT)
+    with leading(tmp_path, allow_anyone=not can_tell):
+        assert "every user" not in caplog.text
+
+
+def test_a_server_in_a_namespace_where_all_users_are_nobody_says_that_it_serves_them_all(tmp_path):
+    if not shutil.which("unshare") or subprocess.run(["unshare", "-U", "true"], capture_output=True).returncode:
+        pytest.skip("this system makes no user namespace")
+    code = "import sys, raft_threads as r; from raft_threads.server.process.raft_server import KeyValueServer as S\n"
+    code += "S('n1', r.parse_cluster(sys.argv[1]), sys.argv[2]).stop()"
+    command = ["unshare", "-U", sys.executable, "-c", code, format_cluster(free_addresses("n1")), str(tmp_path)]
+    ended = subprocess.run(command, capture_output=True, text=True, env=environment())
+    assert ended.stderr == f"n1 {local_users.SERVES_ALL_USERS}\n"
+
+
+def test_a_client_that_lacks_a_descriptor_to_ask_sends_nothing(monkeypatch, as_alice):
+    address = free_addresses("n1")["n1"]
+    with socket.create_server(address) as listener:
+        without_netlink(monkeypatch, errno.EMFILE)
+        with pytest.raises(connection.CannotConnect, match="open files"):
+            connection.connect(Hello("raft"), None, address, PATIENCE)
+        assert heard_by(listener) == b""
 
 
 def test_a_server_that_lacks_a_descriptor_to_ask_does_not_start_open_to_all(tmp_path, monkeypatch):

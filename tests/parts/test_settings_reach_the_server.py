@@ -62,8 +62,8 @@ def test_serve_waits_to_be_added_and_logs_nothing_below_its_log_level(tmp_path, 
 
     with ServeProcess("n1", cluster, tmp_path, "--join", "--log-level", "warning") as server:
         wait_until(lambda: "n1 is not a member yet" in notes(), "n1 does not wait to be added")
-    # Under a hard limit such as `ulimit -n 1024`, it warns of its connections.
-    assert [line for line in server.lines if "connections at a time" not in line] == []
+    # Under a hard limit such as `ulimit -n 1024`, it warns of its connections, and on WSL 1, of other users.
+    assert [line for line in server.lines if not ("connections at a time" in line or "every user" in line)] == []
 
 
 # It replaces the system's calls before our code is loaded, and prints those that found the write in the file `log`.

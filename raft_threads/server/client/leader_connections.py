@@ -40,6 +40,11 @@ class LeaderConnections:
         with self._lock:
             return len(self._round)
 
+    def servers(self) -> set[Address]:
+        """Return the servers that are asked in turn."""
+        with self._lock:
+            return set(self._round)
+
     def learn(self, server: Address) -> None:
         """Add `server`: it was added to the cluster later, or has a new address (§6)."""
         with self._lock:
@@ -177,6 +182,13 @@ class Seen:
         self.is_lasting = False
         # Whether that error is that a server turns us away, or that its state machine has failed.
         self.knows_cause = False
+        # The error for an address at which another user's program listens, if the call has met one.
+        self.other_user = ""
+
+    def lacks_a_majority_of(self, servers: set[Address]) -> bool:
+        """Return whether the call has tried all `servers`, and neither a leader nor more than half have answered."""
+        asked = self.asked.copy()  # the threads that ask unlisted members add to it
+        return asked.keys() >= servers and 2 * sum(asked.values()) <= len(asked) and not self.leader_answered
 
     def note_progress(self, is_working: bool) -> bool:
         """Return `is_working`. A server that works on our request has accepted it as leader."""
