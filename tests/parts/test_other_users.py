@@ -264,6 +264,23 @@ def test_a_client_waits_for_the_election_of_its_other_servers_if_one_port_is_ano
         assert total.result() == 1
 
 
+@needs_root
+def test_a_client_gives_up_at_once_if_its_own_servers_follow_another_users(tmp_path, as_alice):
+    addresses = free_addresses("n1", "n2", "n3")
+    with ExitStack() as stack:
+        servers = [
+            stack.enter_context(server_of(user, name, addresses, tmp_path / name, timing=Timing(1000, 2000)))
+            for name, user in zip(addresses, (BOB, 0, 0))
+        ]
+        servers[0].node.expire_election_timer()
+        wait_until(lambda: all(each.node.status().leader for each in servers), "they don't follow n1")
+        with (
+            Client(addresses, timeout=3600) as client,
+            pytest.raises(NotExecuted, match="^the program .* another user"),
+        ):
+            client.put("x", "1")
+
+
 def own_address():
     """Return an address of this machine that is not on loopback. Connecting a UDP socket would choose only one."""
     routes = Path("/proc/net/fib_trie").read_text(encoding="ascii")
