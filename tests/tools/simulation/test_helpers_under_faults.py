@@ -1,0 +1,152 @@
+"""On sound servers, the methods of a scenario work under the faults of each profile (docs/simulation.md)."""
+
+import random
+from contextlib import suppress
+
+import pytest
+
+from raft_threads import SERVER_OPTIONS, OutcomeUnknown, Timing
+from raft_threads.learn.clusters.cluster import NotRunning
+from raft_threads.learn.simulation.chaos import PROFILES
+from raft_threads.learn.simulation.cluster import SimulatedCluster
+from raft_threads.messages import TimeoutNow
+from raft_threads.server.events import events
+from raft_threads.server.options import Options
+
+
+def put_and_read(cluster):
+    for value in "abcdefgh":
+        cluster.put("x", value)
+        assert cluster.read("x") == value
+
+
+def put_and_read_in_three_threads(cluster):
+    def count(key):
+        return [cluster.put(key, value) or cluster.read(key) for value in "123"]
+
+    threads = [cluster.begin(lambda key=key: count(key)) for key in "xyz"]
+    assert [thread.result() for thread in threads] == [["1", "2", "3"]] * 3
+
+
+def wait_for_all(cluster):
+    for value in "abc":
+        cluster.put("x", value)
+        cluster.wait_until_applied_everywhere()
+        assert [cluster.running[server].store.items for server in cluster.servers] == [{"x": value}] * 3
+
+
+def transfer(cluster):
+    for target in (None, "n1", "n2", "n2", None):
+        leader = cluster.transfer(target)
+        assert target in (None, leader)
+
+
+def change_members(cluster):
+    cluster.join("n4")
+    for servers in (("n1", "n2", "n3", "n4"), ("n2", "n3", "n4")):
+        assert cluster.change_members(*servers).servers == servers
+
+
+def find_leaders_and_take_snapshots(cluster):
+    for value in "ab":
+        cluster.time_out("n1")
+        assert cluster.state(cluster.find_leader()).role is cluster.state(cluster.wait_for_leader()).role
+        cluster.put("x", value)
+        assert cluster.get("x") == value
+        cluster.take_snapshot("n2")
+
+
+SCENARIOS = [put_and_read, put_and_read_in_three_threads, wait_for_all, transfer, change_members]
+SCENARIOS += [find_leaders_and_take_snapshots]
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("seeds", [3, pytest.param(100, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("profile", PROFILES)
+@pytest.mark.parametrize("scenario", SCENARIOS)
+def test_sound_servers_pass_a_scenario_under_faults(scenario, profile, seeds):
+    first = random.SystemRandom().randrange(1_000_000)
+    for seed in range(first, first + seeds):
+        print("seed", seed)
+        options = SERVER_OPTIONS if seed % 2 else Options()
+        with SimulatedCluster(timing=Timing(), seed=seed, options=options, remember=False) as cluster:
+            with cluster.faults(profile):
+                scenario(cluster)
+
+
+@pytest.fixture
+def led():
+    """A cluster with real timers, in which n1 has written x."""
+    with SimulatedCluster(timing=Timing()) as cluster:
+        cluster.elect("n1")
+        cluster.put("x", "1")
+        cluster.wait_until_applied_everywhere()
+        yield cluster
+
+
+def crash_n1_before_it_hears_a_reply(cluster):
+    cluster.crash_after(events.MessageSent, lambda event: event.server == "n1")
+
+
+def test_a_read_at_a_leader_that_crashes_goes_to_the_next_leader_without_waiting_for_the_dead_one(led):
+    crash_n1_before_it_hears_a_reply(led)
+    assert led.read("x") == "1" and "n1" not in led.running and led.now < 5
+
+
+@pytest.mark.parametrize("in_a_thread", [False, True])
+def test_a_read_via_a_server_that_crashes_says_so_and_its_caller_goes_on(led, in_a_thread):
+    def read_twice():
+        with pytest.raises(OutcomeUnknown, match="n1 has crashed before it answered"):
+            led.read("x", via="n1")
+        return led.read("x")
+
+    crash_n1_before_it_hears_a_reply(led)
+    assert (led.begin(read_twice).result() if in_a_thread else read_twice()) == "1"
+
+
+def test_a_server_may_crash_in_the_very_step_of_the_caller(led):
+    led.crash_after(events.TransferBegan)
+    with pytest.raises(OutcomeUnknown, match="n1 has crashed"):
+        led.transfer("n2")
+    assert led.read("x") == "1"
+
+
+def test_the_end_of_the_cluster_ends_a_thread_whose_server_has_just_crashed(cluster):
+    cluster.elect("n1")
+    cluster.isolate("n1")
+    went_on = []
+
+    def read():
+        with suppress(OutcomeUnknown):
+            cluster.read("x", via="n1")
+        went_on.append(True)
+
+    cluster.begin(read)
+    cluster.run_for(0.01)
+    cluster.crash("n1")
+    cluster.stop()
+    assert not went_on
+
+
+@pytest.mark.parametrize("call", [lambda cluster: cluster.read("x"), lambda cluster: cluster.put("x", "2")])
+def test_a_request_waits_for_the_end_of_a_transfer(led, call):
+    led.network.hold("n1", "n2", lambda message: isinstance(message, TimeoutNow))
+    transferring = led.begin(lambda: led.transfer("n2"))
+    led.run_until_event(events.TransferBegan)
+    call(led)
+    assert isinstance(transferring.exception(), OutcomeUnknown)
+
+
+def test_a_crashed_server_is_not_accused_of_a_forgotten_wake_up(led):
+    node = led.node("n1")
+    led.crash("n1")
+    led.run_for(0.01)
+    with node.monitor.lock:
+        node.state.reads.newest += 1
+
+
+def test_without_faults_a_wait_for_a_server_that_the_scenario_has_crashed_says_so(led):
+    led.crash("n3")
+    led.wait_until_applied_everywhere()
+    with pytest.raises(NotRunning, match="n3 is down"):
+        led.wait_until_applied_everywhere(["n1", "n2", "n3"])
