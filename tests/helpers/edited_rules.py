@@ -74,10 +74,15 @@ ONE_AT_A_TIME = Edit(
         return""",
     COMPLETENESS,
     12,
-    first_with(servers=4, changes=1),
+    first_with(terms=3, servers=4, changes=1),
+)
+ONE_AT_A_TIME_SAFELY = ONE_AT_A_TIME._replace(
+    new=f"""    if state.log.term_at(state.commit_index) != state.current_term:
+        return
+{ONE_AT_A_TIME.new}"""
 )
 RESTARTS, LATE = first_with(restarts=True), first_with(late=True)
-CHANGES, SNAPSHOTS, PROGRESS = first_with(changes=1), first_with(snapshots=True), first_with(progress=True)
+CHANGES, SNAPSHOTS, PROGRESS = first_with(changes=2), first_with(snapshots=True), first_with(progress=True)
 READS, RECOVERY = first_with(reads=2), first_with(restarts=True, progress=True)
 PROGRESS_OF = {
     section: next(each for each in DEFAULT_BOUNDS if each.progress and each.section == section) for section in (6, 7, 8)
@@ -210,6 +215,14 @@ WRONG = {
         6,
         first_with(slow_disk=True),
     ),
+    "a leader counts a command before its own write": Edit(
+        "replication.append_command",
+        "    return ",
+        "    state.match_index[state.id] = state.log.last_index + 1\n    return ",
+        COMPLETENESS,
+        7,
+        first_with(slow_disk=True),
+    ),
     "match_index is taken from the present next_index": Edit(
         "replication.handle_append_entries_reply",
         "last_new_index(request)",
@@ -239,6 +252,28 @@ WRONG = {
     ),
     # §6
     "one server at a time": ONE_AT_A_TIME,
+    "one server at a time, but two changes at once": ONE_AT_A_TIME_SAFELY._replace(
+        verdict=COMPLETENESS,
+        steps=7,
+        bounds=CHANGES,
+        also=Edit("membership.refuse_impossible_change", "change_is_under_way(state)", "state.catch_up"),
+    ),
+    "one server at a time, but one may join while another leaves": ONE_AT_A_TIME_SAFELY._replace(
+        new=ONE_AT_A_TIME_SAFELY.new.replace("== 1:", "in (1, 2) and len(catch_up.learners) == 1:"),
+        verdict=COMPLETENESS,
+        steps=9,
+        bounds=first_with(spares=1, new_size=3),
+    ),
+    "one server at a time, but a new server counts while it catches up": ONE_AT_A_TIME_SAFELY._replace(
+        verdict=COMPLETENESS,
+        steps=9,
+        bounds=first_with(spares=1, new_size=4),
+        also=Edit(
+            MAJORITY[0],
+            "    return",
+            "    if state.catch_up:\n        return sorted(state.match_index.values())[-2]\n    return",
+        ),
+    ),
     "a majority of either configuration elects": Edit(
         "configuration.Configuration.is_majority", "all([", "any([", COMPLETENESS, 6, CHANGES
     ),
@@ -256,7 +291,7 @@ WRONG = {
         "for ids in self.sets[:1]:",
         COMPLETENESS,
         14,
-        first_with(servers=4, spares=1),
+        first_with(spares=1, new_size=1),
     ),
     "a deleted configuration stays in use": Edit(
         "log.Log.delete_from", " if each[0] < index]", "]", COMPLETENESS, 11, first_with(terms=4, changes=1)
@@ -394,11 +429,7 @@ SAFE = {
     "a candidate accepts entries without giving up its election": Edit(
         "replication.recognize_leader", "election.become_follower(state)", "pass"
     ),
-    "one server at a time, once an entry of the leader's term is committed": ONE_AT_A_TIME._replace(
-        new=f"""    if state.log.term_at(state.commit_index) != state.current_term:
-        return
-{ONE_AT_A_TIME.new}"""
-    ),
+    "one server at a time, once an entry of the leader's term is committed": ONE_AT_A_TIME_SAFELY,
     "a follower installs a snapshot unless it has applied all of it": Edit(
         "compaction.is_known_already", "state.commit_index", "state.last_applied"
     ),

@@ -71,7 +71,7 @@ _QUICK_OF_SECTION_5 = (
     Bounds(2, commands=1, restarts=True, servers=2),
     Bounds(2, servers=4, whole_rpcs=True, steps=8),
     _whole(2, servers=5, steps=9),
-    Bounds(2, restarts=True, slow_disk=True, whole_rpcs=True, steps=8),
+    _whole(2, commands=1, restarts=True, slow_disk=True, steps=10),
     Bounds(2, late=True, steps=6),
     _whole(2, commands=1, late=True, steps=8),
     Bounds(1, commands=1, progress=True),
@@ -79,7 +79,7 @@ _QUICK_OF_SECTION_5 = (
 )
 _RECOVERY = Bounds(2, restarts=True, progress=True, whole_rpcs=True)
 _QUICK_OF_LATER_SECTIONS = (
-    _whole(2, changes=1, steps=7),
+    _whole(2, changes=2, steps=7),
     _whole(2, changes=1, servers=2, spares=1, restarts=True, progress=True),
     _whole(1, commands=1, snapshots=True, servers=2, restarts=True, slow_apply=True),
     _whole(2, snapshots=True, progress=True),
@@ -87,7 +87,10 @@ _QUICK_OF_LATER_SECTIONS = (
     _whole(1, commands=1, reads=1, servers=2, slow_apply=True),
     _whole(2, reads=1, servers=2, progress=True),
     _whole(2, commands=1, reads=2, steps=10),
-    # One server at a time, without C_old,new, goes wrong here (Diss. §4.1).
+    # These three find the mistakes of changing one server at a time, without C_old,new (Diss. §4.1): a new server that
+    # counts too early, a change that adds and removes, and a change before the leader has committed in its term.
+    _whole(2, commands=1, changes=1, servers=4, spares=1, new_size=4, steps=10),
+    _whole(2, changes=1, servers=4, spares=1, new_size=3, steps=10),
     _whole(3, changes=1, new_size=3, servers=4, steps=12),
 )
 QUICK_BOUNDS = (*_QUICK_OF_SECTION_5, _RECOVERY, *_QUICK_OF_LATER_SECTIONS)

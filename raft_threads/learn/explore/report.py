@@ -91,8 +91,9 @@ def _report_all_clear(search: Search, servers: Optional[int]) -> None:
     _paragraph(proof if is_only_section_5 else f"{proof} {limits}")
     never_run = f"The search has never run {'§6 to §8, ' * is_only_section_5}{_NEVER_RUN}."
     _paragraph(f"{never_run} To check the same properties on threaded servers:")
-    size = [] if servers is None else ["--servers", str(servers)]
-    print(MARGIN + hint("simulate", "--properties-only", *size, "--profile", "aimed", "--seeds", "0:200"))
+    profile = "all" if servers is None else "aimed"  # the others change the cluster's size
+    print(MARGIN + hint("simulate", "--servers", servers or 5, "--profile", profile, "--seeds", "0:200"))
+    _paragraph("If that reports only your deliberate change, add --properties-only.")
     if is_project():
         _paragraph("The tests demand the paper's own rules, so those of a rule that you have changed will fail:")
         print(MARGIN + to_type([PYTHON_IN_VENV, "-m", "pytest", "tests/paper"]))
