@@ -1,8 +1,8 @@
 """Runs the variants of `course_projects.txt`, each in a copy of the package.
 
-    python3 tests/helpers/course_projects.py [--wrong SEEDS] [--safe SEEDS] [--jobs N] [WORD]
+    python3 tests/helpers/course_projects.py [--wrong SEEDS] [--safe SEEDS] [--jobs N] [--profile NAME] [WORD]
 
-prints which seeds of `simulate --profile aimed` fail, for each variant whose name contains WORD. The exit code is 1 if
+prints which seeds of `simulate --profile all` fail, for each variant whose name contains WORD. The exit code is 1 if
 a mistake is missed, or a safe form fails.
 """
 
@@ -58,9 +58,9 @@ def make_copy(name, folder):
         (folder / "raft_threads" / file).write_text(text, encoding="utf-8")
 
 
-def failures_of(folder, seeds, properties_only=True, jobs=1):
+def failures_of(folder, seeds, properties_only=True, jobs=1, profile="all"):
     """Run a range of `seeds` in the copy of a variant. Return by seed what has failed, and all that was printed."""
-    options = f"--profile aimed --servers 5 --seeds {seeds.start}:{seeds.stop} --jobs {jobs}"
+    options = f"--profile {profile} --servers 5 --seeds {seeds.start}:{seeds.stop} --jobs {jobs}"
     options += " --properties-only" * properties_only
     command = [sys.executable, "-X", "utf8", "-m", "raft_threads", "simulate", *options.split()]
     environment = {**os.environ, "PYTHONPATH": str(folder)}
@@ -73,6 +73,7 @@ def failures_of(folder, seeds, properties_only=True, jobs=1):
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("word", nargs="?", default="")
+    parser.add_argument("--profile", default="all")
     for option, default in (("--wrong", 200), ("--safe", 1000), ("--jobs", 1)):
         parser.add_argument(option, type=int, default=default)
     arguments, is_right = parser.parse_args(), True
@@ -82,7 +83,7 @@ def main():
             before = sum(os.times()[2:4])
             with tempfile.TemporaryDirectory() as folder:
                 make_copy(name, Path(folder))
-                failures, _ = failures_of(Path(folder), range(seeds), name != OURS, arguments.jobs)
+                failures, _ = failures_of(Path(folder), range(seeds), name != OURS, arguments.jobs, arguments.profile)
             is_right &= bool(failures) != (name in SAFE)
             first = ", ".join(map(str, sorted(failures)[:3]))
             cost = f"{(sum(os.times()[2:4]) - before) / seeds:.2f} s of CPU a seed"

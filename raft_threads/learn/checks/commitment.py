@@ -232,7 +232,10 @@ class Commitment:
             text += f"but {now.server} applies one of term {entry.term}"
         elif gave != answer:
             text = f"the state machines differ: entry {index} gives {text_of(answer)} on {now.server}, "
-            text += f"but gave {text_of(gave)} on {there.server} before"
+            text += f"but gave {text_of(gave)} on {there.server} before. "
+            if None in (answer, gave):
+                text += '"nothing" means that the server has no session for this command (§8). '
+            text += f"Before that entry, {_what_it_had_restored(now)}, and {_what_it_had_restored(there)}"
         else:
             return
         self._facts.wrong(STATE_MACHINE_SAFETY, text, there, now, "F2.AllServers.1", is_lost=True)
@@ -245,6 +248,11 @@ def _has(state: ServerState, entry: Entry) -> bool:
 def _has_not_acknowledged(follower: ServerState, leader: ServerState) -> str:
     """Say why a follower that has an entry doesn't count for it."""
     return f"{follower.server} is in term {follower.term}, and has not acknowledged it in term {leader.term}"
+
+
+def _what_it_had_restored(state: ServerState) -> str:
+    snapshot = f"a snapshot up to entry {state.restored}" if state.restored else "no snapshot"
+    return f"{state.server} had restored {snapshot}"
 
 
 def text_of(result: Optional[bytes]) -> str:

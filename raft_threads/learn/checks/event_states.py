@@ -50,6 +50,7 @@ class StatesOfEvents:
         self._logs: dict[str, Entry] = {}
         self._disks: dict[str, Disk] = {}
         self._seen: dict[str, StateSummary] = {}
+        self._restored: dict[str, int] = {}
         self._changes: dict[type[Event], Callable[[Any, Entry], Entry]] = {
             events.EntriesAppended: lambda event, log: self._append(log, event.entries),
             events.EntriesDeleted: lambda event, log: log.at(event.first_index - 1) or self._first,
@@ -61,6 +62,8 @@ class StatesOfEvents:
         """Return the state after `event`, unless nothing has changed or another event of this step follows."""
         server, state, kind = event.server, event.state, type(event)
         log = self._logs.get(server, self._first)
+        if kind is events.StateMachineReset or kind is events.Restarted:
+            self._restored[server] = 0 if kind is events.Restarted else state.last_applied
         change = self._changes.get(kind)
         if change is not None:
             log = self._logs[server] = change(event, log)
@@ -105,6 +108,7 @@ class StatesOfEvents:
             log,
             last_applied=state.last_applied,
             applied=applied,
+            restored=self._restored.get(server, 0),
             leader_id=state.leader_id,
             disk=self._disks[server],
             restarted=restarted,

@@ -114,6 +114,8 @@ class ServerState(NamedTuple):
     last_applied: Optional[int] = None
     # The entry that the state machine applied last, and its answer.
     applied: Optional[tuple[Entry, Any]] = None
+    # The last entry of the snapshot that its state machine has restored since it started; 0 if there is none.
+    restored: int = 0
     leader_id: Optional[str] = None
     # What is definitely on disk. None: all of this state.
     disk: Optional[Disk] = None

@@ -7,7 +7,7 @@ import time
 import traceback
 from bdb import BdbQuit
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import takewhile
 from pathlib import Path
 from typing import Any, Optional
@@ -15,7 +15,7 @@ from typing import Any, Optional
 import raft_threads
 from raft_threads.cli.hints import hint
 from raft_threads.learn.checks.properties import STATEMENTS, InvariantViolation
-from raft_threads.learn.simulation.aimed import AIMED, Rounds, draw_aimed_profile, draw_state_machine
+from raft_threads.learn.simulation.aimed import AIMED, AIMED_SECONDS, Rounds, draw_aimed_profile, draw_state_machine
 from raft_threads.learn.simulation.chaos import Chaos, profile_named
 from raft_threads.learn.simulation.client import client_of
 from raft_threads.learn.simulation.client_history import NotLinearizable, describe_origin
@@ -36,6 +36,10 @@ PAUSE_AFTERWARDS = 0.1
 # How long all clients are silent at the end, in virtual seconds.
 QUIET = 1.5
 TRY_PROPERTIES_ONLY = f"{ONLY_A_DEPARTURE} add --properties-only."
+ALL = "all"
+# The profiles that the seeds of `all` get in turn. An aimed seed costs a third of the others, and its rarest findings
+# need the most seeds. tests/helpers/course_projects.py measures what these shares find, and what they cost.
+TURNS_OF_ALL = ("aimed", "hostile", "aimed", "mixed", "aimed")
 
 
 class NoProgress(Exception):
@@ -64,6 +68,14 @@ class Plan:
         """Return the command line that replays it."""
         options = f"--seed {self.seed} --servers {self.servers} --seconds {self.seconds:g} --profile {self.profile}"
         return hint("simulate", *options.split(), *["--properties-only"] * self.properties_only)
+
+
+def plan_of(seed: int, servers: int, seconds: Optional[float], profile: str, properties_only: bool) -> Plan:
+    """Return the plan for a command line, which may leave the profile to the seed, and the seconds to the profile."""
+    if profile == ALL:
+        profile = TURNS_OF_ALL[seed % len(TURNS_OF_ALL)]
+    usual = AIMED_SECONDS if profile == AIMED else Plan.seconds
+    return Plan(seed, servers, seconds or usual, profile, properties_only)
 
 
 @dataclass
@@ -223,4 +235,17 @@ def report(plan: Plan, cluster: SimulatedCluster, failure: Exception) -> str:
     task = cluster.scheduler.failed_task
     where = f" in {task.name}" if task is not None else ""
     evidence = "".join(f"\n   {line}" for line in evidence_of(failure, cluster))
-    return f"{failure}{evidence}\nseed {plan.seed}, {cluster.now:.6f} s{where}\nreplay: {plan.command()}"
+    lines = [f"{failure}{evidence}", f"seed {plan.seed}, {cluster.now:.6f} s{where}", *first_departure(plan)]
+    return "\n".join([*lines, f"replay: {plan.command()}"])
+
+
+def first_departure(plan: Plan) -> list[str]:
+    """Return lines on what `properties_only` has let pass before a failure. That often names its cause.
+
+    No check changes a run, so with all of them, the seed gives the same one until then.
+    """
+    strict = run(replace(plan, properties_only=False)) if plan.properties_only else None
+    if strict is None or not strict.is_departure:
+        return []
+    heading = f"The run first departed from Figure 2 at {strict.virtual_seconds:.6f} s. That may be your deliberate"
+    return [f"{heading} change, or the cause:", f"   {strict.report.splitlines()[0]}"]

@@ -1,4 +1,4 @@
-"""`simulate --profile aimed` finds the mistakes of typical course projects, and accuses no safe form."""
+"""`simulate --profile aimed` and `all` find the mistakes of typical course projects, and accuse no safe form."""
 
 import io
 import os
@@ -6,6 +6,7 @@ import random
 import re
 import subprocess
 import sys
+from dataclasses import replace
 
 import pytest
 from course_projects import SAFE, VARIANTS, WRONG, edited_files, failures_of, make_copy
@@ -14,9 +15,11 @@ from pages import ROOT
 from processes import command_line, environment
 from raw_sockets import free_addresses
 
+from raft_threads import Timing, membership
 from raft_threads.learn.rules import RULES
 from raft_threads.learn.simulation import chaos
-from raft_threads.learn.simulation.aimed import AIMED_SECONDS, DRIFT
+from raft_threads.learn.simulation.aimed import AIMED_SECONDS, DRIFT, draw_aimed_profile
+from raft_threads.learn.simulation.cluster import SimulatedCluster
 from raft_threads.learn.simulation.primitives import Clock
 from raft_threads.learn.simulation.run import Plan, run
 from raft_threads.server.network.addresses import format_cluster
@@ -59,8 +62,58 @@ def test_the_edits_of_all_variants_still_fit():
 def test_a_lease_that_never_expires_fails_seeds_that_the_safe_form_passes(tmp_path):
     make_copy("lease: it never expires", tmp_path / "wrong")
     make_copy("lease: the safe form", tmp_path / "safe")
-    assert set(failures_of(tmp_path / "wrong", range(6))[0].values()) == {"NotLinearizable"}
-    assert not failures_of(tmp_path / "safe", range(6))[0]
+    assert set(failures_of(tmp_path / "wrong", range(6), profile="aimed")[0].values()) == {"NotLinearizable"}
+    assert not failures_of(tmp_path / "safe", range(6), profile="aimed")[0]
+
+
+@pytest.mark.timeout(600)
+def test_a_cache_of_answers_that_survives_restore_is_found():
+    remember = "vars(self).setdefault('cache', {})"
+    caches = Edit(
+        "state_machine.KeyValueStore.query",
+        '_get(self.items.get(require_text(fields["key"])), fields)',
+        f"{remember}.setdefault(fields['key'], _get(self.items.get(fields['key']), fields))",
+    )
+    forgets = Edit(
+        "state_machine.KeyValueStore.apply", "    if value is None:", f"    {remember}.clear()\n    if value is None:"
+    )
+    with caches.in_place(), forgets.in_place():
+        failed = first_failure()
+        assert failed.failure == "NotLinearizable"
+        with Edit(
+            "state_machine.KeyValueStore.restore", "self.items =", f"{remember}.clear(); self.items ="
+        ).in_place():
+            assert run(failed.plan).failure is None
+
+
+def test_the_seeds_of_all_take_turns_and_the_replay_of_each_names_its_own_profile(say):
+    with Edit(
+        "server.node.state_from", "saved.current_term,\n", "saved.current_term + (saved.current_term and None),\n"
+    ).in_place():
+        said = say("simulate --profile all --seeds 0:5")
+        replays = re.findall(r"replay: .* (simulate --seed \d --servers 3 --seconds (\S+) --profile (\S+))", said.out)
+        assert {replay[1:] for replay in replays} == {("1.5", "aimed"), ("10", "hostile"), ("10", "mixed")}
+        alone, by_name = (say(command).out for command in ("simulate --profile all --seed 1", replays[1][0]))
+    assert re.findall("fingerprint .*", alone) == re.findall("fingerprint .*", by_name) != []
+
+
+def test_the_operator_often_adds_and_often_removes_just_one_server(monkeypatch):
+    differences, begin = [], membership.begin_change
+
+    def noting(state, new_members, now):
+        old, new = set(state.configuration.servers), {member.id for member in new_members}
+        differences.append((len(new - old), len(old - new)))
+        begin(state, new_members, now)
+
+    monkeypatch.setattr(membership, "begin_change", noting)
+    seed = random.SystemRandom().randrange(1_000_000)
+    print("seed", seed)
+    profile = replace(draw_aimed_profile(random.Random(0)), between_changes=0.01)
+    with SimulatedCluster([f"n{number}" for number in range(1, 8)], timing=Timing(), seed=seed) as cluster:
+        chaos.Chaos(cluster, profile, random.Random(seed)).start()
+        cluster.run_until(lambda: len(differences) >= 150, "150 changes have begun", timeout=600)
+    ones = [differences.count(one) / len(differences) for one in ((1, 0), (0, 1))]
+    assert min(ones) > 0.12 and 0.4 < sum(ones) < 1
 
 
 READ_AT_A_FOLLOWER = """

@@ -13,6 +13,7 @@ from raft_threads.learn.simulation.cluster import SimulatedCluster
 from raft_threads.learn.simulation.run import NotLinearizable, Plan, check_read_after_restart, run
 from raft_threads.log import LogEntry
 from raft_threads.server.safeguards.impossible_messages import SafetyViolation
+from raft_threads.server.storage.interface import StorageError
 from raft_threads.state_machine import KeyValueStore
 from raft_threads.timing import Timing
 
@@ -74,6 +75,22 @@ def test_a_violated_property_is_not_called_a_departure(say):
     with WRONG["a voter wants a better log than its own"].in_place():
         said = say("simulate --seed 0 --seconds 0.1")
     assert said.code == 1 and "--properties-only" not in said.out
+
+
+@pytest.mark.timeout(600)
+def test_a_seed_that_fails_with_the_option_also_names_its_first_departure():
+    early = Edit("server.handlers.RequestHandlers._answer", "self._disk.save()  # updated", "pass  # updated")
+    with early.in_place():
+        failed = first_failure(properties_only=True)
+        strict = run(Plan(failed.plan.seed, 3, 3, "hostile"))
+    heading, departure = failed.report.splitlines()[-3:-1]
+    assert f"departed from Figure 2 at {strict.virtual_seconds:.6f} s. That may be your deliberate change" in heading
+    assert departure.strip() == strict.report.splitlines()[0] and strict.failure == "Persistence"
+
+
+def test_a_failure_without_an_earlier_departure_names_none():
+    with Edit("election.is_stale", "return term", "return [][0] or term").in_place():
+        assert "Figure 2" not in first_failure(properties_only=True).report
 
 
 def test_the_option_is_not_for_a_one_file_server(say):
@@ -247,3 +264,32 @@ def test_state_machines_that_differ_are_noticed(machine):
             cluster.restart("n2")
             cluster.client().delete("x")
             cluster.wait_until_applied_everywhere()
+
+
+def restart_n2_from_a_snapshot(cluster):
+    cluster.elect("n1")
+    client = cluster.client()
+    client.put("x", "1")
+    cluster.wait_until_applied_everywhere()
+    cluster.take_snapshot("n2")
+    cluster.restart("n2")
+    client.put("x", "2")
+    cluster.wait_until_applied_everywhere()
+
+
+def test_a_snapshot_without_sessions_is_explained_by_what_nothing_means_and_who_has_restored_one():
+    with Edit("sessions.Sessions.restore", "self._table = table", "self._table = {}").in_place():
+        with pytest.raises(InvariantViolation) as raised, SimulatedCluster() as cluster:
+            restart_n2_from_a_snapshot(cluster)
+    assert re.search('gives nothing on n2, .* "nothing" means that the server has no session', str(raised.value))
+    assert str(raised.value).endswith("n2 had restored a snapshot up to entry 3, and n1 had restored no snapshot")
+
+
+def test_a_restore_that_raises_value_error_ends_the_run_with_the_line_of_a_real_server():
+    class Picky(KeyValueStore):
+        def restore(self, records):
+            raise ValueError(f"{len(records)} is too few")
+
+    line = r"^the snapshot belongs to another state machine: 1 is too few \(says Picky.restore\)"
+    with pytest.raises(StorageError, match=line), SimulatedCluster(state_machine=Picky) as cluster:
+        restart_n2_from_a_snapshot(cluster)
