@@ -12,7 +12,7 @@ from raft_threads.learn.checks.properties import PERSISTENCE
 from raft_threads.learn.lab.losses import tell_of_loss
 from raft_threads.learn.lab.moments import Moments
 from raft_threads.learn.lab.settings import MOST_SERVERS, BadQuestion
-from raft_threads.learn.lab.words import Words
+from raft_threads.learn.lab.words import Words, as_sentence, without_advice
 from raft_threads.learn.simulation.cluster import SimulatedCluster, address_of
 from raft_threads.learn.simulation.network import Exchange, Refused, Weather
 from raft_threads.learn.simulation.policies import MILLISECOND
@@ -33,7 +33,6 @@ from raft_threads.server.network.client_messages import (
     TransferLeadership,
 )
 from raft_threads.server.storage.interface import StorageError
-from raft_threads.server.waiting_clients import KEEP_OLD_SERVERS
 
 # How long a client waits for an answer (seconds), and how many servers it asks.
 PATIENCE = 3
@@ -222,17 +221,17 @@ def ask(run: Run, text: str, server: str, request: Any) -> None:
                 break
             at = answer.leader_id or cluster.servers[(cluster.servers.index(at) + 1) % len(cluster.servers)]
             cluster.scheduler.park("a while", 20 * MILLISECOND)
-        moments.tell(answer_to(text, answer).without(moments.without), client=number, text=text, server=at, done=True)
+        hears = answer_to(text, answer, cluster.servers)
+        moments.tell(hears.without(moments.without), client=number, text=text, server=at, done=True)
 
     cluster.scheduler.spawn(f"client {number}", main)
 
 
-def answer_to(text: str, answer: Any) -> Words:
+def answer_to(text: str, answer: Any, servers: Sequence[str]) -> Words:
     """Return the words for what a client hears."""
     if isinstance(answer, Refusal):
         fate = "may or may not have been executed" if answer.outcome is Outcome.UNKNOWN else "failed"
-        reason = answer.message.removesuffix(f"; {KEEP_OLD_SERVERS}")  # advice for real servers
-        return Words(f"The client hears: {text} {fate}", f"{reason[:1].upper()}{reason[1:]}.", "", 2)
+        return Words(f"The client hears: {text} {fate}", as_sentence(without_advice(answer.message), servers), "", 2)
     if answer is None or isinstance(answer, Refused):
         return Words(f"The client gets no answer: {text}", "The command may or may not have been executed.", "S8.3", 2)
     gets_its_answer = f"The client gets its answer: {text}"

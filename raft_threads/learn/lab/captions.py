@@ -20,6 +20,7 @@ NOT_COMPARED = ("why", "rule", "read", "title", "text", "notes", "timeout")
 LETTER = re.compile(r"((After )?\([a-z]\):? )?")
 # So many fit into a caption.
 MOST_DIFFERENCES = 3
+_FIGURE_SAYS = "The figure, which has the rule, says:"
 
 
 class Captions:
@@ -33,20 +34,19 @@ class Captions:
         """Return the title, text and notes for a figure's scene, which shows what has happened in `told`."""
         end = self._place_of(number)
         planned, title, text = self._planned[:end], self._planned[end]["title"], self._planned[end]["text"]
-        if _what_happens(told) == _what_happens(planned):
-            # Even so, the text may conclude something that only the rule guarantees.
-            text = f"Leaving out {self._without} has changed nothing so far. With that rule: {text}"
-            return {"title": title, "text": text, "notes": notes}
-        letter = LETTER.findall(title)[0][0]
-        quote = f"{title.removeprefix(letter)}."
-        differences = _differences(told, planned)[:MOST_DIFFERENCES]
-        if not differences:  # only then does the text fit the picture below it
-            differences, quote = [_other_way(told, planned)], f"{quote} {text}"
-        return {
-            "title": f"{letter}Without {self._without}, the run differs from the figure",
-            "text": " ".join([*differences, f"The figure, which has the rule, says: “{quote}”"]),
-            "notes": None,
-        }
+        if differences := _differences(told, planned)[:MOST_DIFFERENCES]:
+            letter = LETTER.findall(title)[0][0]
+            return {
+                "title": f"{letter}Without {self._without}, the run differs from the figure",
+                "text": " ".join([*differences, f"{_FIGURE_SAYS} “{title.removeprefix(letter)}.”"]),
+                "notes": None,
+            }
+        if other_way := _other_way(told, planned):  # the text and the notes may tell how the servers got here
+            return {"title": title, "text": f"{other_way} {_FIGURE_SAYS} “{text}”", "notes": None}
+        # Even so, the text may conclude something that only the rule guarantees.
+        changed = "nothing" if _what_happens(told) == _what_happens(planned) else "nothing in this picture"
+        text = f"Leaving out {self._without} has changed {changed} so far. With that rule: {text}"
+        return {"title": title, "text": text, "notes": notes}
 
     def of_heading(self, number: int) -> Moment:
         """Return the title and text for a story's heading, which announces what is still to happen."""
@@ -96,17 +96,18 @@ def _facts(server: dict[str, Any]) -> Iterator[tuple[str, str]]:
     yield "commitIndex", str(server["commit"])
     yield "the state machine", " ".join(f"{key}={value}" for key, value in server["store"].items()) or "empty"
     yield "the last entry", "{} of term {}".format(*max(entries)) if entries else "missing"
+    yield "the log, by terms,", " ".join(str(term) for _, term in sorted(entries)) or "empty"
     yield "the snapshot", f"up to entry {server['start']}" if server["start"] else "missing"
     yield "currentTerm", str(server["term"])
     yield "votedFor", server["vote"] or "null"
 
 
 def _other_way(told: Sequence[Moment], planned: Sequence[Moment]) -> str:
-    """Return how two runs differ whose servers have ended up alike."""
+    """Return the first event in which two runs differ whose servers have ended up alike; nothing if there is none."""
     for ours, theirs in zip_longest(_events(told), _events(planned)):
         if ours != theirs:
-            return f"It first differed with {_quoted(ours)} in place of {_quoted(theirs)}."
-    return "Its events are the same, but not all of its messages, times and variables."
+            return f"This run got here in another way: first with {_quoted(ours)} in place of {_quoted(theirs)}."
+    return ""
 
 
 def _events(told: Sequence[Moment]) -> list[str]:

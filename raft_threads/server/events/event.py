@@ -56,6 +56,8 @@ class Words(NamedTuple):
     # `applied`. It does not draw others: arrows and colours show them.
     mark: str = ""
     read: str = ""
+    # What an operator should conclude and do. Only a server's log says this: elsewhere, a rule may be missing.
+    advice: str = ""
 
 
 @dataclass(frozen=True)

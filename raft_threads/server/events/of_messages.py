@@ -81,16 +81,14 @@ class PeerUnreachable(Event):
 
 @dataclass(frozen=True)
 class PeerLostEntries(Event):
-    """`peer` no longer has entries that it acknowledged to this leader: its disk has lost data (§5.3)."""
+    """`peer` rejects entries that it acknowledged to this leader. With sound rules, its disk has lost data (§5.3)."""
 
     peer: str
 
     def words(self) -> Words:
-        cure = f"replace the server: {HOW_TO_REPLACE}"
-        why = f"{self.peer} rejects AppendEntries for entries that it had already acknowledged."
-        return Words(
-            f"finds that {self.peer} has lost entries from its disk: {cure}", why=why, rule="F2.State.3", size=2
-        )
+        why = "A leader counts on what a follower has acknowledged, so it does not send those entries again."
+        advice = f"so {self.peer} has lost entries from its disk; replace the server: {HOW_TO_REPLACE}"
+        return Words(f"finds that {self.peer} rejects entries that it had acknowledged", why=why, size=2, advice=advice)
 
 
 @dataclass(frozen=True)

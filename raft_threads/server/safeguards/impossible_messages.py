@@ -40,9 +40,11 @@ def refuse_the_impossible(state: State, request: Request) -> None:
     else:
         return
     if request.term == state.current_term and state.role is Role.LEADER:
-        raise SafetyViolation(f"Election Safety: {request.leader_id} claims to lead our term {request.term}")
+        problem = f"{request.leader_id} claims to lead term {request.term}, which {state.id} leads"
+        raise SafetyViolation(f"Election Safety: {problem}")
     if 0 < conflict <= state.commit_index:
-        raise SafetyViolation(f"Leader Completeness: {request.leader_id} would replace our committed entry {conflict}")
+        problem = f"{request.leader_id} would replace {state.id}'s committed entry {conflict}"
+        raise SafetyViolation(f"Leader Completeness: {problem}")
 
 
 def check_term_of_reply(state: State, reply: Reply) -> None:

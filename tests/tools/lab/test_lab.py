@@ -317,9 +317,10 @@ def test_a_figure_that_a_missing_rule_does_not_change_keeps_its_captions_as_conc
 
 
 def test_a_figure_that_gets_to_the_same_picture_in_another_way_says_so() -> None:
-    title, text = scenes_of(play="figure-12", without="F2.State.6")[0]
-    assert title == "Without F2.State.6, the run differs from the figure"
-    assert text.endswith("The figure, which has the rule, says: “{}. {}”".format(*scenes_of(play="figure-12")[0]))
+    title, text = scenes_of(play="figure-13", without="F2.AllServers.1")[1]
+    planned = scenes_of(play="figure-13")[1]
+    assert title == planned[0] and text.startswith("This run got here in another way: first with “S1 applies entry")
+    assert text.endswith(f"The figure, which has the rule, says: “{planned[1]}”")
 
 
 def test_without_a_rule_a_story_announces_only_what_happens_with_it() -> None:

@@ -107,7 +107,7 @@ export class RuleCard {
     if (!answer.wrong) return [answer, turn];
     const { wrong, line } = answer;
     editor.mark(line);
-    this.tell("wrong", line ? `Line ${line}: ${wrong}` : `${wrong[0].toUpperCase()}${wrong.slice(1)}`, "The other clusters on this page keep running.");
+    this.tell("wrong", line ? `Line ${line}: ${wrong}` : wrong.replace(/^\w(?!\w*\d)/, (first) => first.toUpperCase()), "The other clusters on this page keep running.");
     return [];
   }
 

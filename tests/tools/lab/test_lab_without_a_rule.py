@@ -1,0 +1,171 @@
+"""Without a rule, the lab still speaks to a student: it says what it saw, and gives no advice for real servers."""
+
+import re
+from contextlib import closing
+
+import pytest
+from lab_page import box_of, click, open_at, says, text_of
+from web_site import local_lab
+
+from raft_threads.learn.figures import FIGURES
+from raft_threads.learn.lab.puzzles import PUZZLES
+from raft_threads.learn.lab.run import Run
+from raft_threads.learn.lab.settings import Settings
+from raft_threads.learn.rules import RULES
+
+pytestmark = pytest.mark.timeout(900)
+# An option, a command in backticks, a page, a call, or a server that speaks of itself.
+NOT_FOR_STUDENTS = re.compile(r"--\w|`|\.md\b|\w\(|\bour (committed|term)\b|\bN\d|\b[A-Z][a-z]+[A-Z]\w+ that fits")
+KEEPS_CONFLICTS = PUZZLES[2]
+
+
+def moves_of(puzzle):
+    return [*puzzle.given, *([move.time, *move.act] for move in puzzle.moves)]
+
+
+def played(acts=(), then=(), **settings):
+    """Return the moments of a run with `acts` at their times, and `then` others, with half a second around each."""
+    with closing(Run(Settings(**settings))) as run:
+        for time, *act in [*acts, *([None, *act] for act in then)]:
+            run.go_to(time or run.now + 500_000)
+            if not run.is_over:
+                run.act(*act)
+        run.go_to(run.now + 500_000)
+        return run.moments.told
+
+
+def headlines(moments):
+    return [" ".join(each.get(part, "") for part in ("what", "why", "title", "text")) for each in moments]
+
+
+def more_clicks(name):
+    one, other, third = (f"{name[0]}{number}" for number in (1, 2, 3))
+    operators = [["transfer", one, one], ["transfer", other, one], ["remove", third, one], ["snapshot", one]]
+    return [["timeout", third], ["put", "y", "2", one], *operators]
+
+
+@pytest.mark.parametrize(
+    "puzzle",
+    [pytest.param(each, id=each.rule, marks=[pytest.mark.soak] * (each != KEEPS_CONFLICTS)) for each in PUZZLES],
+)
+def test_no_headline_of_a_puzzle_that_is_played_on_without_any_rule_is_for_operators(puzzle):
+    for rule in RULES:
+        moments = played(
+            moves_of(puzzle), more_clicks("S" if "play" in puzzle.run else "n"), **puzzle.run, without=rule
+        )
+        assert not list(filter(NOT_FOR_STUDENTS.search, headlines(moments))), rule
+
+
+@pytest.mark.parametrize(
+    "name", [pytest.param(each, marks=[pytest.mark.soak] * (each != "figure-1")) for each in FIGURES]
+)
+def test_no_headline_of_a_figure_without_any_rule_is_for_operators(name):
+    for rule in RULES:
+        assert not list(filter(NOT_FOR_STUDENTS.search, headlines(played(play=name, without=rule)))), rule
+
+
+TWO_WRITES = [[301_000, "put", "x", "1", "n3"], [311_000, "put", "x", "2", "n2"], [321_000, "timeout", "n3"]]
+
+
+@pytest.mark.parametrize(
+    "rule, acts",
+    [
+        ("F2.AppendEntries.3", moves_of(KEEPS_CONFLICTS)),
+        ("F2.State.7", moves_of(KEEPS_CONFLICTS)),
+        ("F2.AllServers.2", TWO_WRITES),
+    ],
+)
+def test_a_leader_says_only_that_a_follower_rejects_what_it_had_acknowledged(rule, acts):
+    moments = played(acts, [["timeout", "n3"]], servers=3, without=rule)
+    said = {moment["what"] for moment in moments if "finds that" in moment.get("what", "")}
+    assert said and all(re.fullmatch(r"finds that n\d rejects entries that it had acknowledged", each) for each in said)
+
+
+STALE_LEADER = [[520_000, "cut-off", "n2"], [920_000, "timeout", "n3"], [921_000, "put", "x", "1", "n2"]]
+STALE_LEADER += [[931_000, "heal"], [1_331_000, "put", "x", "2", "n2"]]
+
+
+@pytest.mark.parametrize(
+    "run, doing, detail",
+    [
+        (
+            {"play": "figure-9", "without": "F2.AppendEntries.2"},
+            r"handling S\d's AppendEntries",
+            "next entry has index",
+        ),
+        ({"servers": 3, "acts": STALE_LEADER, "without": "F2.AppendEntries.1"}, r"preparing .* n\d", "the snapshot"),
+    ],
+)
+def test_a_server_that_cannot_go_on_is_named_with_its_work_and_our_exception_is_only_a_detail(run, doing, detail):
+    (end,) = (moment for moment in played(**run) if "stuck" in moment)
+    assert re.fullmatch(r"Without the rule, \w\d can't go on", end["what"]) and re.match(f"It was {doing},", end["why"])
+    assert detail in end["detail"] and detail not in end["why"]
+
+
+def test_a_server_that_never_rests_is_named():
+    (end,) = (moment for moment in played(play="figure-5", without="F2.AppendEntries.5") if "stuck" in moment)
+    assert re.fullmatch(r"Without the rule, S\d can't go on", end["what"]) and "in a loop" in end["why"]
+
+
+def test_a_violation_that_a_server_notices_first_names_that_server_and_has_its_numbered_lines():
+    moments = played(
+        moves_of(KEEPS_CONFLICTS), [["timeout", "n3"]], **KEEPS_CONFLICTS.run, without=KEEPS_CONFLICTS.rule
+    )
+    (loss,) = (moment for moment in moments if moment.get("lost_property") == "Leader Completeness")
+    assert loss["why"] == "n3 would replace n2's committed entry 2."
+    assert [line[:13] for line in loss["how"]] == ["Entry 2 of n2", "Entry 2 of n3", "So the later "]
+
+
+@pytest.mark.parametrize("name", ["figure-5", "figure-7", "figure-8"])
+def test_a_scene_whose_picture_is_the_same_keeps_its_title(name):
+    def titles(**settings):
+        return [moment["title"] for moment in played(play=name, **settings) if "title" in moment]
+
+    assert titles(without="F2.State.2") == titles()
+
+
+def test_a_scene_whose_picture_differs_does_not_keep_its_title():
+    last = [moment for moment in played(play="figure-8", without="F2.Leaders.4") if "title" in moment][-1]
+    assert last["title"] == "(c) Without F2.Leaders.4, the run differs from the figure"
+
+
+def test_the_id_of_a_server_keeps_its_case_at_the_start_of_a_sentence():
+    moments = played(then=[["transfer", "n2", "n2"]], servers=3)
+    assert "n2 is already the leader." in [moment.get("why") for moment in moments]
+
+
+@pytest.fixture
+def page(browser):
+    """A window at the lab, in which no script may fail."""
+    browser.reset()
+    with local_lab() as browser.url:
+        yield browser
+        assert not browser.complaints()
+        browser.reset()
+
+
+def test_after_a_click_on_the_time_line_an_arrow_key_goes_to_the_next_scene(page):
+    open_at(page, page.url, 1, play="figure-8")
+    page.until("document.querySelectorAll('.track .scene').length == 6")
+    page.press("f")
+    track = box_of(page, ".track")
+    page.click_at(track["x"] + track["width"] * 1.5 / 6, track["y"] + track["height"] / 2)
+    page.until("document.body.dataset.time > 100000")
+    page.press("ArrowRight")
+    says(page, "(b) S1 has crashed")
+    page.press("ArrowRight")
+    says(page, "(c) S5 has crashed")
+
+
+def test_our_exception_is_shown_only_to_a_reader_who_chooses_the_event(page):
+    open_at(page, page.url, 10**9, play="figure-9", without="F2.AppendEntries.2")
+    page.until("/can't go on/.test(document.querySelector('h1').textContent)")
+    assert "next entry has index" not in text_of(page, "body")
+    click(page, "[data-event]")
+    page.until("/ValueError: the next entry has index/.test(document.querySelector('.event-part').textContent)")
+
+
+def test_a_notice_that_begins_with_the_id_of_a_server_keeps_its_case(page):
+    page.open(f"{page.url}picture.css")
+    sentences = "import('/state.js').then(({ asSentence }) => ['n2 is down', 'no such act'].map(asSentence))"
+    assert page.ask(sentences) == ["n2 is down.", "No such act."]
