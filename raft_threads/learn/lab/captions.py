@@ -44,7 +44,7 @@ class Captions:
         if other_way := _other_way(told, planned):  # the text and the notes may tell how the servers got here
             return {"title": title, "text": f"{other_way} {_FIGURE_SAYS} “{text}”", "notes": None}
         # Even so, the text may conclude something that only the rule guarantees.
-        changed = "nothing" if _what_happens(told) == _what_happens(planned) else "nothing in this picture"
+        changed = "nothing" if _what_happens(told) == _what_happens(planned) else "no log, term or role"
         text = f"Leaving out {self._without} has changed {changed} so far. With that rule: {text}"
         return {"title": title, "text": text, "notes": notes}
 
@@ -96,10 +96,11 @@ def _facts(server: dict[str, Any]) -> Iterator[tuple[str, str]]:
     yield "commitIndex", str(server["commit"])
     yield "the state machine", " ".join(f"{key}={value}" for key, value in server["store"].items()) or "empty"
     yield "the last entry", "{} of term {}".format(*max(entries)) if entries else "missing"
-    yield "the log, by terms,", " ".join(str(term) for _, term in sorted(entries)) or "empty"
     yield "the snapshot", f"up to entry {server['start']}" if server["start"] else "missing"
     yield "currentTerm", str(server["term"])
     yield "votedFor", server["vote"] or "null"
+    yield "the leader", server["leader"] or "unknown"
+    yield "the log, by terms,", " ".join(str(term) for _, term in sorted(entries)) or "empty"
 
 
 def _other_way(told: Sequence[Moment], planned: Sequence[Moment]) -> str:

@@ -56,6 +56,7 @@ class Moments:
         # What they held after each entry, for servers that load a snapshot.
         self._contents: dict[int, list[bytes]] = {0: []}
         self._requests: dict[str, Any] = {}
+        self._stopped: set[str] = set()
         # Index and term of the last entry that the page has of each log.
         self._log_ends: dict[str, tuple[int, int]] = {}
         self._cut: set[environment.Link] = set()
@@ -121,6 +122,8 @@ class Moments:
         if isinstance(event, events.MessageReceived):
             self._requests[server] = event.message
         changed = self.change(server, **values)
+        if self._has_stopped(event) and "role" in changed:
+            changed["role"] = "down"
         words = self._words(event, remarks)
         details: dict[str, Any] = {}
         if changed:
@@ -131,6 +134,14 @@ class Moments:
             details["thread"] = thread.partition("/")[2]
         if words or details:
             self.tell(words, s=server, **details)
+
+    def _has_stopped(self, event: events.Event) -> bool:
+        """Return whether the server of `event` has stopped. Its threads may still report the end of their work."""
+        if isinstance(event, events.Stopped):
+            self._stopped.add(event.server)
+        elif isinstance(event, events.Restarted):
+            self._stopped.discard(event.server)
+        return event.server in self._stopped
 
     def _state_box(self, event: events.Event) -> dict[str, Any]:
         """Return the values that every event has."""
@@ -190,6 +201,8 @@ class Moments:
         words = words_for(event, self._requests.get(event.server), remarks)
         if words and not isinstance(event, events.VoteDenied):  # a denial names the rule that did apply
             words = words.without(self.without)
+        if words and isinstance(event, events.Stopped) and event.failure and self.without:  # see dead_ends.py
+            words = words._replace(what="stops", why="Our code counts on the rule that is left out, and has failed.")
         if words and isinstance(event, events.BecameLeader) and words.rule != self.without:
             for old in self.leaders(below=event.state.term):
                 words = words._replace(

@@ -86,9 +86,10 @@ class PeerLostEntries(Event):
     peer: str
 
     def words(self) -> Words:
-        why = "A leader counts on what a follower has acknowledged, so it does not send those entries again."
+        seen = f"finds that {self.peer} rejects entries that it had acknowledged, according to matchIndex"
+        why = "A leader trusts matchIndex, so it does not send those entries again."
         advice = f"so {self.peer} has lost entries from its disk; replace the server: {HOW_TO_REPLACE}"
-        return Words(f"finds that {self.peer} rejects entries that it had acknowledged", why=why, size=2, advice=advice)
+        return Words(seen, why=why, rule="F2.State.7", size=2, advice=advice)
 
 
 @dataclass(frozen=True)

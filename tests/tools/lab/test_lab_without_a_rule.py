@@ -8,6 +8,7 @@ from lab_page import box_of, click, open_at, says, text_of
 from web_site import local_lab
 
 from raft_threads.learn.figures import FIGURES
+from raft_threads.learn.lab.moments import servers_after
 from raft_threads.learn.lab.puzzles import PUZZLES
 from raft_threads.learn.lab.run import Run
 from raft_threads.learn.lab.settings import Settings
@@ -15,7 +16,7 @@ from raft_threads.learn.rules import RULES
 
 pytestmark = pytest.mark.timeout(900)
 # An option, a command in backticks, a page, a call, or a server that speaks of itself.
-NOT_FOR_STUDENTS = re.compile(r"--\w|`|\.md\b|\w\(|\bour (committed|term)\b|\bN\d|\b[A-Z][a-z]+[A-Z]\w+ that fits")
+NOT_FOR_STUDENTS = re.compile(r"--\w|`|\.md\b|\w\(|\bour (committed|term|log)\b|\bN\d|\b[A-Z][a-z]+[A-Z]\w+ that fits")
 KEEPS_CONFLICTS = PUZZLES[2]
 
 
@@ -78,7 +79,8 @@ TWO_WRITES = [[301_000, "put", "x", "1", "n3"], [311_000, "put", "x", "2", "n2"]
 def test_a_leader_says_only_that_a_follower_rejects_what_it_had_acknowledged(rule, acts):
     moments = played(acts, [["timeout", "n3"]], servers=3, without=rule)
     said = {moment["what"] for moment in moments if "finds that" in moment.get("what", "")}
-    assert said and all(re.fullmatch(r"finds that n\d rejects entries that it had acknowledged", each) for each in said)
+    seen = r"finds that n\d rejects entries that it had acknowledged, according to matchIndex"
+    assert said and all(re.fullmatch(seen, each) for each in said)
 
 
 STALE_LEADER = [[520_000, "cut-off", "n2"], [920_000, "timeout", "n3"], [921_000, "put", "x", "1", "n2"]]
@@ -97,9 +99,20 @@ STALE_LEADER += [[931_000, "heal"], [1_331_000, "put", "x", "2", "n2"]]
     ],
 )
 def test_a_server_that_cannot_go_on_is_named_with_its_work_and_our_exception_is_only_a_detail(run, doing, detail):
-    (end,) = (moment for moment in played(**run) if "stuck" in moment)
+    moments = played(**run)
+    (end,) = (moment for moment in moments if "stuck" in moment)
     assert re.fullmatch(r"Without the rule, \w\d can't go on", end["what"]) and re.match(f"It was {doing},", end["why"])
-    assert detail in end["detail"] and detail not in end["why"]
+    assert detail in end["detail"] and not [line for line in headlines(moments) if detail in line]
+
+
+def test_a_server_that_has_stopped_stays_down():
+    assert servers_after(played(STALE_LEADER, servers=3, without="F2.AppendEntries.1"))["n3"]["role"] == "down"
+
+
+def test_no_server_is_said_to_have_voted_twice_if_only_one_leader_of_the_term_is_left():
+    assert played(play="figure-8", without="F2.RequestVote.2.1")[-1]["how"] == [
+        "S1 counted the votes of S1, S2 and S3."
+    ]
 
 
 def test_a_server_that_never_rests_is_named():
@@ -124,9 +137,11 @@ def test_a_scene_whose_picture_is_the_same_keeps_its_title(name):
     assert titles(without="F2.State.2") == titles()
 
 
-def test_a_scene_whose_picture_differs_does_not_keep_its_title():
-    last = [moment for moment in played(play="figure-8", without="F2.Leaders.4") if "title" in moment][-1]
-    assert last["title"] == "(c) Without F2.Leaders.4, the run differs from the figure"
+@pytest.mark.parametrize("name, rule", [("figure-8", "F2.Leaders.4"), ("figure-13", "F13.1")])
+def test_a_scene_that_differs_does_not_keep_its_title(name, rule):
+    """In Figure 13, that title says that S3 rejects a deposed leader, which is just what it no longer does."""
+    last = [moment for moment in played(play=name, without=rule) if "title" in moment][-1]
+    assert last["title"].endswith(f"Without {rule}, the run differs from the figure")
 
 
 def test_the_id_of_a_server_keeps_its_case_at_the_start_of_a_sentence():
@@ -155,6 +170,9 @@ def test_after_a_click_on_the_time_line_an_arrow_key_goes_to_the_next_scene(page
     says(page, "(b) S1 has crashed")
     page.press("ArrowRight")
     says(page, "(c) S5 has crashed")
+    page.press("Home")
+    page.until("document.body.dataset.time == 0")
+    assert page.ask("getComputedStyle(document.querySelector('.track')).userSelect") == "none"  # or a drag gets stuck
 
 
 def test_our_exception_is_shown_only_to_a_reader_who_chooses_the_event(page):

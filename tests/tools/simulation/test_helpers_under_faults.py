@@ -5,7 +5,7 @@ from contextlib import suppress
 
 import pytest
 
-from raft_threads import SERVER_OPTIONS, OutcomeUnknown, Timing
+from raft_threads import SERVER_OPTIONS, OutcomeUnknown, Timing, replication
 from raft_threads.learn.clusters.cluster import NotRunning
 from raft_threads.learn.simulation.chaos import PROFILES
 from raft_threads.learn.simulation.cluster import SimulatedCluster
@@ -138,11 +138,11 @@ def test_a_request_waits_for_the_end_of_a_transfer(led, call):
 
 
 def test_a_crashed_server_is_not_accused_of_a_forgotten_wake_up(led):
+    led.run_for(0.01)
     node = led.node("n1")
     led.crash("n1")
-    led.run_for(0.01)
     with node.monitor.lock:
-        node.state.reads.newest += 1
+        replication.append_command(node.state, b"x")  # work for threads that have died in their sleep
 
 
 def test_without_faults_a_wait_for_a_server_that_the_scenario_has_crashed_says_so(led):
