@@ -99,6 +99,8 @@ def _facts(server: dict[str, Any]) -> Iterator[tuple[str, str]]:
     yield "the snapshot", f"up to entry {server['start']}" if server["start"] else "missing"
     yield "currentTerm", str(server["term"])
     yield "votedFor", server["vote"] or "null"
+    matched = server.get("match", {}).values() if server["role"] == "leader" and entries else ()
+    yield "the count of copies of its last entry", str(sum(index >= max(entries)[0] for index in matched))
     yield "the leader", server["leader"] or "unknown"
     yield "the log, by terms,", " ".join(str(term) for _, term in sorted(entries)) or "empty"
 
