@@ -88,12 +88,13 @@ def _report_all_clear(search: Search, servers: Optional[int]) -> None:
     is_only_section_5 = all(bounds.section == 5 for bounds in search.states)
     proof = "This is not a proof: a mistake may need more servers, terms or faults than these bounds allow."
     limits = _LIMITS if servers is None else _LIMITS_OF_ONE_SIZE
-    _paragraph(proof if is_only_section_5 else f"{proof} {limits}")
+    names = " If a rule depends on names, add --no-symmetry." * search.symmetry
+    _paragraph((proof if is_only_section_5 else f"{proof} {limits}") + names)
     never_run = f"The search has never run {'§6 to §8, ' * is_only_section_5}{_NEVER_RUN}."
     _paragraph(f"{never_run} To check the same properties on threaded servers:")
     profile = "all" if servers is None else "aimed"  # the others change the cluster's size
     print(MARGIN + hint("simulate", "--servers", servers or 5, "--profile", profile, "--seeds", "0:200"))
-    _paragraph("If that reports only your deliberate change, add --properties-only.")
+    print("If that reports only your deliberate change, add --properties-only.")
     if is_project():
         _paragraph("The tests demand the paper's own rules, so those of a rule that you have changed will fail:")
         print(MARGIN + to_type([PYTHON_IN_VENV, "-m", "pytest", "tests/paper"]))

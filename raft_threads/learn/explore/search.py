@@ -43,7 +43,7 @@ class Search:
     ) -> None:
         """Prepare to search. `tell` is called after every hundred states."""
         self._most_states = most_states
-        self._symmetry = symmetry
+        self.symmetry = symmetry
         self._tell = tell
         self._visits = 0
         self.calls = Calls()
@@ -104,7 +104,7 @@ class Search:
         return None
 
     def _key_of(self, model: Model, cluster: Cluster) -> Hashable:
-        if not self._symmetry:
+        if not self.symmetry:
             return cluster
         return model.values.key_without_names(cluster.servers, cluster.delayed, cluster.history)
 

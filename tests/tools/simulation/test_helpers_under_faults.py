@@ -150,3 +150,19 @@ def test_without_faults_a_wait_for_a_server_that_the_scenario_has_crashed_says_s
     led.wait_until_applied_everywhere()
     with pytest.raises(NotRunning, match="n3 is down"):
         led.wait_until_applied_everywhere(["n1", "n2", "n3"])
+
+
+def test_a_server_that_the_faults_have_crashed_is_named_as_such_and_can_still_be_crashed(led):
+    with led.faults():
+        led.run_until(lambda: led.to_be_restarted, "a server crashes")
+        (down,) = led.to_be_restarted
+        with pytest.raises(NotRunning, match=f"the faults have crashed {down}, and will restart it"):
+            led.state(down)
+        led.crash(down)
+        assert down not in led.running and not led.to_be_restarted
+
+
+@pytest.mark.parametrize("call", [lambda cluster: cluster.transfer("n9"), lambda cluster: cluster.change_members("n9")])
+def test_a_mistyped_name_is_rejected_at_once_under_faults(led, call):
+    with led.faults(), pytest.raises(NotRunning, match="there is no server 'n9'"):
+        call(led)
