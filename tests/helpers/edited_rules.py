@@ -266,7 +266,7 @@ WRONG = {
     ),
     "one server at a time, but a new server counts while it catches up": ONE_AT_A_TIME_SAFELY._replace(
         verdict=COMPLETENESS,
-        steps=9,
+        steps=7,
         bounds=first_with(spares=1, new_size=4),
         also=Edit(
             MAJORITY[0],
