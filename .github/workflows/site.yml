@@ -44,7 +44,7 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v7
         with:
-          python-version: "3.14"
+          python-version: "3.15"
       - uses: actions/configure-pages@v6
         id: pages
       - run: pip install -q '.[site]'

@@ -16,7 +16,10 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v7
         with:
-          python-version: "3.14"
+          python-version: "3.15"
+      - uses: actions/setup-node@v7
+        with:
+          node-version: "26"
       # Without the extra and Pyodide, the long tests of the web site would be skipped.
       - run: python3 -m venv .venv-dev && .venv-dev/bin/pip install -q '.[site,test]'
       - run: |
