@@ -5,6 +5,7 @@ import { html } from "./drawing.js";
 import * as python from "./python.js";
 import { recording } from "./recordings.js";
 import { Stage } from "./stage.js";
+import { withCapital } from "./state.js";
 
 const lossIn = ({ moments }) => moments.find((moment) => moment.lost_property);
 
@@ -107,7 +108,7 @@ export class RuleCard {
     if (!answer.wrong) return [answer, turn];
     const { wrong, line } = answer;
     editor.mark(line);
-    this.tell("wrong", line ? `Line ${line}: ${wrong}` : wrong.replace(/^\w(?!\w*\d)/, (first) => first.toUpperCase()), "The other clusters on this page keep running.");
+    this.tell("wrong", line ? `Line ${line}: ${wrong}` : withCapital(wrong), "The other clusters on this page keep running.");
     return [];
   }
 
