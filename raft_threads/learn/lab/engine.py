@@ -184,9 +184,7 @@ def where_it_stands() -> dict[str, str]:
     if cluster is None:
         return {}
     task = cluster.scheduler.current
-    functions = {
-        frame.f_code.co_name for frame, _ in traceback.walk_stack(sys._current_frames().get(task.thread.ident))
-    }
+    functions = {frame.f_code.co_name for frame, _ in traceback.walk_stack(sys._current_frames().get(task.ident))}
     if not functions & PROMPTS:
         return {}
     return {"thread": task.name, "place": places_of(task)[0]}

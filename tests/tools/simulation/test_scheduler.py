@@ -7,12 +7,14 @@ import os
 import re
 import signal
 import threading
+import weakref
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any, Callable
 
 import pytest
 from bare_simulation import Simulation, simulation
+from processes import wait_until
 from raw_sockets import PATIENCE
 from systems import needs_signals
 
@@ -347,3 +349,11 @@ def test_another_seed_or_another_kind_of_schedule_gives_another_run() -> None:
     runs = [played(seed, tendencies=tendencies)[1] for tendencies in (CALM, HOSTILE, pct) for seed in (1, 2)]
     assert len(set(runs)) == 6
     assert played(2, tendencies=HOSTILE)[1] == runs[3]
+
+
+def test_a_task_that_has_ended_does_not_keep_its_real_thread(simulated: Simulation) -> None:
+    """Or its stack would stay mapped, and after some 32,000 of them, Python would abort."""
+    real = []
+    ended = start(simulated, "short", lambda: real.append(weakref.ref(threading.current_thread())))
+    ended.join()
+    wait_until(lambda: real[0]() is None, "the real thread is still there")

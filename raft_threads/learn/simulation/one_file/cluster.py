@@ -109,7 +109,7 @@ class Cluster(World):
         """Wait until the servers that are starting have started."""
         if not self.run_until(lambda: all(each.task.done for each in self.starting), 10, puts=False):
             stuck = next(each for each in self.starting if not each.task.done)
-            frame = sys._current_frames()[stuck.task.thread.ident]  # type: ignore[union-attr,index]
+            frame = sys._current_frames()[stuck.task.ident]
             self.refuse("`Server(name)` blocks here forever; move this to a thread", self.lines(frame))
 
     def put(self, process: Process) -> None:

@@ -21,9 +21,9 @@ def watchdog(world: World) -> AbstractContextManager[None]:
 
     def running_thread() -> dict[int, Hashable]:
         task = scheduler.current
-        if task is scheduler.main or task.thread is None or task.thread.ident is None:
+        if task is scheduler.main or not (ident := task.ident):
             return {}
-        return {task.thread.ident: (task, task.parkings)}
+        return {ident: (task, task.parkings)}
 
     def is_stuck(thread: int, looks: int) -> None:
         if looks > LOOKS + 2 and scheduler.failure is not None:  # it swallows the exception, or waits inside of C code
