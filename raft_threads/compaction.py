@@ -9,10 +9,6 @@ the bytes.
 Chapter: docs/companion/7-log-compaction.md.
 """
 
-from __future__ import annotations
-
-from typing import Optional
-
 from raft_threads import election, replication
 from raft_threads.log import SnapshotMetadata
 from raft_threads.messages import InstallSnapshot, InstallSnapshotReply
@@ -21,7 +17,7 @@ from raft_threads.state import IncomingSnapshot, Role, State
 # Our own snapshots (Fig. 12)
 
 
-def snapshot_is_due(state: State, threshold: Optional[int]) -> bool:
+def snapshot_is_due(state: State, threshold: int | None) -> bool:
     """Return whether the log has reached `threshold` bytes, and a snapshot would discard most entries (§7).
 
     If `threshold` is None, no snapshot is ever due.
@@ -33,7 +29,7 @@ def snapshot_is_due(state: State, threshold: Optional[int]) -> bool:
     )
 
 
-def has_too_many_entries(state: State, limit: Optional[int], snapshot_bytes: int) -> bool:
+def has_too_many_entries(state: State, limit: int | None, snapshot_bytes: int) -> bool:
     """Return whether a snapshot is due because the log has `limit` entries, however small they are.
 
     This is not in the paper. Python's garbage collector stops all threads while it examines every entry, and for a long
@@ -146,7 +142,7 @@ def begin_receiving(state: State, request: InstallSnapshot) -> None:
     )
 
 
-def belongs_to(incoming: Optional[IncomingSnapshot], request: InstallSnapshot) -> bool:
+def belongs_to(incoming: IncomingSnapshot | None, request: InstallSnapshot) -> bool:
     """Return whether `request` carries a chunk of the snapshot that we are receiving.
 
     Another leader's snapshot may have different bytes, even if it ends with the same entry.

@@ -6,10 +6,7 @@ transfer happens only on command. Every function works on plain state, never blo
 Chapter: docs/companion/dissertation.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from typing import Optional
 
 from raft_threads import election, membership
 from raft_threads.messages import PreVote, PreVoteReply, TimeoutNow, TimeoutNowReply
@@ -84,7 +81,7 @@ class TransferRefused(Exception):
     """The leader rejects a transfer. The text says why in one line."""
 
 
-def begin_transfer(state: State, target: Optional[str]) -> str:
+def begin_transfer(state: State, target: str | None) -> str:
     """Begin to hand over to `target`, or to the most up-to-date follower; return its id. Raises TransferRefused."""
     target = target or most_up_to_date_follower(state)
     refuse_impossible_transfer(state, target)

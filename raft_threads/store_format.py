@@ -4,18 +4,16 @@ They are JSON. Every server must read a command in the same way, whichever Pytho
 (§2). So this file has its own limits. It also has the words for each operation in pictures and on the command line.
 """
 
-from __future__ import annotations
-
 import json
 import re
-from collections.abc import Mapping
-from typing import Any, Callable, NamedTuple, Optional
+from collections.abc import Callable, Mapping
+from typing import Any, NamedTuple
 
 # A command or a result.
 Fields = dict[str, Any]
 # The value of a key after an operation, and the result.
-Change = tuple[Optional[str], Fields]
-Effect = Callable[[Optional[str], Fields], Change]
+Change = tuple[str | None, Fields]
+Effect = Callable[[str | None, Fields], Change]
 # What reading a command may raise if it is invalid.
 PARSE_ERRORS = (ValueError, KeyError, TypeError, RecursionError)
 
@@ -75,7 +73,7 @@ _MOST_NESTING, _MOST_DIGITS = 900, 4300
 _STRING_OR_BRACKET = re.compile(r'"[^"\\]*(?:\\.[^"\\]*)*"?|[][{}]', re.DOTALL)
 
 
-def counter_plus(number: str, by: Any) -> Optional[str]:
+def counter_plus(number: str, by: Any) -> str | None:
     """Return the sum, or None if `number` or the sum is not a valid counter. Raises TypeError if `by` is invalid."""
     if type(by) is not int or abs(by) > MAX_COUNTER:
         raise TypeError("an increment must be a whole number")

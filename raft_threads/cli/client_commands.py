@@ -4,14 +4,13 @@ Each function returns an exit code: 0 done; 1 the answer is no (no such key, ano
 executed; 4 may or may not have been executed. argparse itself exits with 2.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import shutil
 import sys
+from collections.abc import Callable
 from functools import partial
-from typing import Any, Callable
+from typing import Any
 
 from raft_threads.cli.cluster_options import add_allow_anyone, add_cluster_arguments, add_timeout
 from raft_threads.cli.commands import Parsed

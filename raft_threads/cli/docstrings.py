@@ -1,16 +1,15 @@
 """Docstrings that users get to read: they must be there with `python3 -OO`, too."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 import sys
 import textwrap
-from functools import lru_cache
-from typing import Any, Callable, cast
+from collections.abc import Callable
+from functools import cache, lru_cache
+from typing import Any, cast
 
 
-@lru_cache(maxsize=None)
+@cache
 def docstring_of(function: Callable[..., Any]) -> str:
     """Return the docstring of a function. If Python has dropped it, read it from the function's file."""
     if sys.flags.optimize < 2:

@@ -1,7 +1,5 @@
 """Commands and pages that our texts suggest, spelled so that they work here: in a checkout, installed, on Windows."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

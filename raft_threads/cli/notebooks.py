@@ -1,7 +1,5 @@
 """Lets the shell, the quiz and `--step` ask in Jupyter, where `sys.stdin` is empty, and only `input()` works."""
 
-from __future__ import annotations
-
 import sys
 from typing import TextIO, cast
 
@@ -26,5 +24,5 @@ class _NotebookInput:
         """Return the next line; nothing if the notebook runs without a user, as it does in nbconvert."""
         try:
             return input(self._prompt) + "\n"
-        except (EOFError, NotImplementedError):
+        except EOFError, NotImplementedError:
             return ""

@@ -3,8 +3,6 @@
 Exit codes as in `client_commands.py`; 3 also means that the cluster refused the change.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 from concurrent.futures import ThreadPoolExecutor

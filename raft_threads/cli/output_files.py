@@ -1,7 +1,5 @@
 """Checks early that a command can write its output file."""
 
-from __future__ import annotations
-
 import argparse
 from pathlib import Path
 

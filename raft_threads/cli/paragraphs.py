@@ -1,7 +1,5 @@
 """Text for a terminal with 80 columns, as lines with a margin: paragraphs are wrapped, pictures are not."""
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Iterable
 

@@ -1,12 +1,10 @@
 """The two programs: `run_demo.py` for learning, `raft-threads` for servers. They list the commands, and run one."""
 
-from __future__ import annotations
-
 import argparse
 import io
 import sys
 from contextlib import suppress
-from typing import NamedTuple, Optional
+from typing import NamedTuple
 
 from raft_threads import __version__
 from raft_threads.cli.commands import HEADINGS, LEARNING, SERVING, Command
@@ -58,17 +56,17 @@ RAFT_THREADS = Program(
 )
 
 
-def main(argv: Optional[list[str]] = None) -> int:
+def main(argv: list[str] | None = None) -> int:
     """Run `raft-threads` with `argv` (default: this process's arguments), and return its exit code."""
     return start(argv, RAFT_THREADS)
 
 
-def main_of_demo(argv: Optional[list[str]] = None) -> int:
+def main_of_demo(argv: list[str] | None = None) -> int:
     """Run `run_demo.py` in the same way. Return 0 if all checks held, 1 if not, 130 after an interrupt."""
     return start(argv, RUN_DEMO)
 
 
-def start(argv: Optional[list[str]], program: Program) -> int:
+def start(argv: list[str] | None, program: Program) -> int:
     """Run the command in `argv`, or say what is wrong with it."""
     words = sys.argv[1:] if argv is None else argv
     try:
@@ -88,7 +86,7 @@ def run(argv: list[str], program: Program) -> int:
     return overview(argv, program) if command is None else int(command.load()(argv[1:]))
 
 
-def _command_in(argv: list[str], program: Program) -> Optional[Command]:
+def _command_in(argv: list[str], program: Program) -> Command | None:
     name = argv[0] if argv else ""
     if program is RUN_DEMO and is_for_a_scenario(name):
         return LEARNING["story"]._replace(one_of_several=name or "story")

@@ -1,7 +1,5 @@
 """Shows the progress of a long run on standard error."""
 
-from __future__ import annotations
-
 import sys
 import time
 

@@ -1,11 +1,9 @@
 """The arguments of `raft-threads serve`."""
 
-from __future__ import annotations
-
 import argparse
 import re
 from dataclasses import replace
-from typing import Any, Optional
+from typing import Any
 
 from raft_threads.cli.cluster_options import add_cluster_arguments
 from raft_threads.cli.commands import Parsed
@@ -147,7 +145,7 @@ def parse_listen(text: str, own: Address) -> Address:
     return parse_address(text)
 
 
-def parse_threshold(text: str) -> Optional[int]:
+def parse_threshold(text: str) -> int | None:
     """Return the bytes in a size like 512K or 64M; None for `off`."""
     if text == "off":
         return None

@@ -1,7 +1,5 @@
 """New servers catch up before a change of members begins (§6; Diss. §4.2.1). Call this with the lock held."""
 
-from __future__ import annotations
-
 from raft_threads import membership
 from raft_threads.server.events.events import CatchUpRoundEnded, MembershipChangeGivenUp
 from raft_threads.server.monitor import Monitor

@@ -3,10 +3,7 @@
 The servers of a cluster can have different options.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
-from typing import Optional
 
 from raft_threads.replication import MAX_ENTRIES_PER_MESSAGE
 
@@ -30,12 +27,12 @@ class Options:
     To change one option of a RaftServer and keep its other defaults, use `dataclasses.replace(SERVER_OPTIONS, ...)`.
     """
 
-    snapshot_threshold: Optional[int] = MOST_LOG_BYTES
+    snapshot_threshold: int | None = MOST_LOG_BYTES
     pre_vote: bool = False
     check_quorum: bool = False
     max_entries_per_message: int = MAX_ENTRIES_PER_MESSAGE
     max_chunk_bytes: int = MEBIBYTE // 4
-    snapshot_entries: Optional[int] = None
+    snapshot_entries: int | None = None
     check_new_majority: bool = False
 
     def __post_init__(self) -> None:
@@ -45,7 +42,7 @@ class Options:
             raise ValueError(f"a snapshot must replace at least 1 entry, not {self.snapshot_entries}")
 
     @property
-    def entry_limit(self) -> Optional[int]:
+    def entry_limit(self) -> int | None:
         """At how many entries to compact the log. By default there is no limit if the threshold asks for a long log."""
         wants_long_log = self.snapshot_threshold is None or self.snapshot_threshold > MOST_LOG_BYTES
         return self.snapshot_entries or (None if wants_long_log else MOST_LOG_ENTRIES)

@@ -3,10 +3,8 @@
 The peer thread and the handler of the RPC call this with the lock held. Chapter: docs/companion/7-log-compaction.md.
 """
 
-from __future__ import annotations
-
 import logging
-from typing import NamedTuple, Optional
+from typing import NamedTuple
 
 from raft_threads import compaction
 from raft_threads.log import SnapshotMetadata
@@ -40,10 +38,10 @@ class SnapshotSender:
     def __init__(self, monitor: Monitor, contact: Contact) -> None:
         self._monitor = monitor
         self._contact = contact
-        self._reader: Optional[SnapshotReader] = None
+        self._reader: SnapshotReader | None = None
         self._offset = 0
 
-    def next_request(self) -> Optional[InstallSnapshot]:
+    def next_request(self) -> InstallSnapshot | None:
         """Read the next chunk with the lock released. Return its request, if the peer still needs it."""
         monitor, state = self._monitor, self._monitor.state
         term = state.current_term
@@ -63,7 +61,7 @@ class SnapshotSender:
         done = self._offset + len(data) >= self._reader.size_bytes
         return Chunk(self._reader.metadata, self._offset, data, done)
 
-    def continue_from(self, bytes_stored: Optional[int]) -> bool:
+    def continue_from(self, bytes_stored: int | None) -> bool:
         """Continue at the offset that the follower wants; None if it needs no more. Return whether that is progress."""
         if bytes_stored is None or self._reader is None:
             return True
@@ -71,7 +69,7 @@ class SnapshotSender:
         earlier, self._offset = self._offset, bytes_stored if sensible else 0
         return self._offset > earlier
 
-    def close_if_over(self, request: Request, reply: Optional[Reply]) -> None:
+    def close_if_over(self, request: Request, reply: Reply | None) -> None:
         """Close the snapshot unless the peer has only a part of it. The next transfer then begins with the newest one.
 
         If a newer one has replaced the file, closing it frees its blocks, which can take longer than an election

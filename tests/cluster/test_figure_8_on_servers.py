@@ -5,8 +5,6 @@ stand still. `cluster.show()` draws the logs and tells what each thread does; th
 its disk holds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """§5.3 on real servers in virtual time: entries on their way to all logs, whatever network and disks do to them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import pytest

@@ -1,7 +1,5 @@
 """§5.5 on real servers in virtual time: a server that crashes continues from what its disk holds."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 import pytest

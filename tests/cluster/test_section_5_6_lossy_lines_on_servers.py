@@ -1,7 +1,5 @@
 """Availability on lines that lose messages or delay them (§5.6): whole servers, some virtual seconds each."""
 
-from __future__ import annotations
-
 import pytest
 
 from raft_threads.learn.simulation.cluster import SimulatedCluster

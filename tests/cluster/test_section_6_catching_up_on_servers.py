@@ -1,7 +1,5 @@
 """§6 on real servers in virtual time: what a new server may do while it waits and catches up."""
 
-from __future__ import annotations
-
 import pytest
 from simulated import SimulatedRuns
 

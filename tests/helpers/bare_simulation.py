@@ -1,7 +1,5 @@
 """A simulation without servers: the scheduler, and what stands in for `threading` and `time`."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -3,14 +3,12 @@
 As a program it prints the run's fingerprint. `python debugged_election.py WAY [PLACE]` opens a prompt in that way.
 """
 
-from __future__ import annotations
-
 import os
 import pdb
 import signal
 import sys
+from collections.abc import Callable
 from types import FrameType
-from typing import Callable, Optional
 
 from raft_threads import election
 from raft_threads.learn.simulation.cluster import SimulatedCluster
@@ -36,7 +34,7 @@ WAYS: dict[str, Callable[[], None]] = {
 class Stopper:
     """An observer that stops when a server has become a candidate."""
 
-    kinds: Optional[EventKinds] = None
+    kinds: EventKinds | None = None
 
     def __init__(self, stop: Callable[[], None]) -> None:
         self._stop = stop
@@ -73,7 +71,7 @@ def run(way: str = "none", place: str = "rule") -> int:
         election.begin_election = original
 
 
-def say_that_ctrl_c_has_come(number: int, frame: Optional[FrameType]) -> None:
+def say_that_ctrl_c_has_come(number: int, frame: FrameType | None) -> None:
     """Handle SIGINT as Python does, but not silently: a process that gets no core may take long to come to it."""
     os.write(sys.stdout.fileno(), b"Ctrl-C\n")
     signal.default_int_handler(number, frame)

@@ -1,13 +1,11 @@
 """Stand-ins for a node's surroundings, which a test holds in its hand: network, disk, state machine."""
 
-from __future__ import annotations
-
 import io
 import threading
 import time
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Future
-from typing import Any, Callable, Optional
+from typing import Any
 
 from raft_threads.entry_format import BadLine
 from raft_threads.log import SnapshotMetadata
@@ -75,7 +73,7 @@ class Gate:
 class MemoryStorage:
     """A disk that writes when its gate lets it, fails when told to, and remembers every write."""
 
-    def __init__(self, saved: Optional[SavedState] = None) -> None:
+    def __init__(self, saved: SavedState | None = None) -> None:
         self.saved = saved or SavedState(0, None, [])
         start = self.saved.start
         # The snapshot that counts (without records if it was there from the beginning), and those that do not yet.
@@ -120,7 +118,7 @@ class MemoryStorage:
         self._write(("chunk", offset, len(data)))
         self.received = self.received[:offset] + data
 
-    def adopt_received(self, check: CheckRecords) -> Optional[SnapshotMetadata]:
+    def adopt_received(self, check: CheckRecords) -> SnapshotMetadata | None:
         received, self.received = self.received, b""
         try:
             check_snapshot(io.BytesIO(received), check)
@@ -131,7 +129,7 @@ class MemoryStorage:
     def open_snapshot(self) -> SnapshotFile:
         return SnapshotFile("snapshot", io.BytesIO(self.snapshot))
 
-    def _adopt(self, snapshot: bytes) -> Optional[SnapshotMetadata]:
+    def _adopt(self, snapshot: bytes) -> SnapshotMetadata | None:
         metadata = SnapshotFile("snapshot", io.BytesIO(snapshot)).metadata
         index = metadata.last_included_index
         if self.snapshot and self.open_snapshot().metadata.last_included_index >= index:
@@ -158,7 +156,7 @@ class ScriptedTransport:
         self.gate = Gate()
         self._condition = threading.Condition()
         self._sent: list[tuple[str, Request]] = []
-        self._deliver: Optional[HandleRequest] = None
+        self._deliver: HandleRequest | None = None
 
     def start(self, handle_request: HandleRequest) -> None:
         self._deliver = handle_request
@@ -243,11 +241,11 @@ class Bench:
     def __init__(
         self,
         servers: Sequence[str] = ("n1", "n2", "n3"),
-        saved: Optional[SavedState] = None,
+        saved: SavedState | None = None,
         timing: Timing = NEVER,
-        recorder: Optional[EventRecorder] = None,
+        recorder: EventRecorder | None = None,
         runtime: Runtime = Runtime(),
-        storage: Optional[MemoryStorage] = None,
+        storage: MemoryStorage | None = None,
         answer: Callable[[str, Request], Reply] = agree,
     ) -> None:
         self.transport = ScriptedTransport()
@@ -306,11 +304,11 @@ class Waits:
 
     def __init__(self, condition: Any) -> None:
         self._grew = threading.Condition()
-        self._timeouts: list[Optional[float]] = []
+        self._timeouts: list[float | None] = []
         self._wait = condition.wait
         condition.wait = self._noted_wait
 
-    def _noted_wait(self, timeout: Optional[float] = None) -> bool:
+    def _noted_wait(self, timeout: float | None = None) -> bool:
         with self._grew:
             self._timeouts.append(timeout)
             self._grew.notify_all()
@@ -320,7 +318,7 @@ class Waits:
         with self._grew:
             return len(self._timeouts)
 
-    def wait_for(self, count: int) -> Optional[float]:
+    def wait_for(self, count: int) -> float | None:
         """Wait until a thread waits for the `count`th time; return its timeout."""
         with self._grew:
             waits = self._grew.wait_for(lambda: len(self._timeouts) >= count, PATIENCE)
@@ -342,6 +340,6 @@ class Background(Future):  # type: ignore[type-arg]
         except Exception as error:
             self.set_exception(error)
 
-    def result(self, timeout: Optional[float] = PATIENCE) -> Any:
+    def result(self, timeout: float | None = PATIENCE) -> Any:
         self._thread.join(timeout)
         return super().result(0)

@@ -5,7 +5,7 @@ import difflib
 import inspect
 import textwrap
 from contextlib import contextmanager, nullcontext
-from typing import NamedTuple, Optional
+from typing import NamedTuple
 
 from raft_threads.learn.explore.bounds import DEFAULT_BOUNDS, Bounds
 from raft_threads.learn.rules.rule import replaced, resolve
@@ -38,7 +38,7 @@ class Edit(NamedTuple):
     verdict: str = ""
     steps: int = 0
     bounds: Bounds = first_with(commands=1)
-    also: Optional["Edit"] = None
+    also: Edit | None = None
 
     def as_diff(self):
         """Return the lines that change, after their function and file. A mere insertion also gets the next line."""

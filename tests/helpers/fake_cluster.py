@@ -1,11 +1,8 @@
 """Servers on real sockets that share one log and one store, and lose, refuse or forget what the test says (§8)."""
 
-from __future__ import annotations
-
 import threading
 import time
-from collections.abc import Sequence
-from typing import Callable, Optional
+from collections.abc import Callable, Sequence
 
 from raw_sockets import Listening
 
@@ -88,7 +85,7 @@ class SharedLog:
                 result = self._append(SESSION_COMMAND, session_command(*numbers, request.command))[1]
             return Refusal(Outcome.SESSION_EXPIRED, "who are you?") if result is None else CommandResult(result)
 
-    def _append(self, kind: str, body: bytes) -> tuple[int, Optional[bytes]]:
+    def _append(self, kind: str, body: bytes) -> tuple[int, bytes | None]:
         entry = LogEntry(len(self.entries) + 1, 1, kind, body)
         self.entries.append(entry)
         return entry.index, self._sessions.apply(entry)
@@ -140,7 +137,7 @@ class FakeServer(Listening):
         log: SharedLog,
         *script: Behaviour,
         register: Sequence[Behaviour] = (lead,),
-        address: Optional[Address] = None,
+        address: Address | None = None,
     ) -> None:
         self.asked: list[Message] = []
         self.script = list(script) or [lead]
@@ -148,7 +145,7 @@ class FakeServer(Listening):
         self._register = list(register)
         super().__init__(self._handle, address, lambda: ClusterIdentity(cluster_id=""))
 
-    def _handle(self, sender: Optional[str], request: Message) -> Message:
+    def _handle(self, sender: str | None, request: Message) -> Message:
         self.asked.append(request)
         script = self._register if isinstance(request, Register) else self.script
         behave = script.pop(0) if len(script) > 1 else script[0]

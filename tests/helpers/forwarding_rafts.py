@@ -1,7 +1,5 @@
 """docs/my_raft.py with followers that forward requests, in several styles: sound, or with a mistake of §8."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from planted_rafts import Variant

@@ -1,7 +1,5 @@
 """Opens the lab's page at a moment, and reads it."""
 
-from __future__ import annotations
-
 import json
 import urllib.parse
 from typing import Any

@@ -4,8 +4,6 @@ It needs Chromium, and Pillow, which `pip install '.[plots]'` brings. Each frame
 a busy machine makes the same pictures.
 """
 
-from __future__ import annotations
-
 import base64
 import io
 import json

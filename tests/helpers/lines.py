@@ -1,7 +1,5 @@
 """A line to a server, as slow as a test wants, and cut where it says: it forwards what comes, piece by piece."""
 
-from __future__ import annotations
-
 import json
 import math
 import socketserver
@@ -10,7 +8,7 @@ import time
 from collections.abc import Iterable
 from contextlib import suppress
 from socket import SHUT_RDWR, SO_RCVBUF, SOL_SOCKET, create_connection
-from typing import Any, Optional
+from typing import Any
 
 from raw_sockets import free_addresses
 
@@ -38,7 +36,7 @@ class Line(socketserver.ThreadingTCPServer):
         self._free_at = 0.0
         # Predicate: "the line is whole again for one side".
         self._repaired = threading.Condition(self._guard)
-        self._cut: set[Optional[str]] = set()
+        self._cut: set[str | None] = set()
         self.address = free_addresses("line")["line"]
         super().__init__(self.address, Forwarder)
         # Little may wait here in the kernel; but with less than this, loopback itself becomes slow.
@@ -53,13 +51,13 @@ class Line(socketserver.ThreadingTCPServer):
         self.shutdown()
         self.server_close()
 
-    def cut(self, callers: Iterable[Optional[str]]) -> None:
+    def cut(self, callers: Iterable[str | None]) -> None:
         """Let nothing through from and to these servers (None: clients), and everything else."""
         with self._guard:
             self._cut = set(callers)
             self._repaired.notify_all()
 
-    def wait_until_whole(self, caller: Optional[str]) -> None:
+    def wait_until_whole(self, caller: str | None) -> None:
         """Wait until the line is not cut for `caller`."""
         with self._guard:
             self._repaired.wait_for(lambda: caller not in self._cut)
@@ -91,7 +89,7 @@ class Forwarder(socketserver.StreamRequestHandler):
                 there.sendall(data)
                 data = self.rfile.read1(PIECE)
 
-    def _carry_back(self, there: Any, caller: Optional[str]) -> None:
+    def _carry_back(self, there: Any, caller: str | None) -> None:
         with suppress(OSError):
             while data := there.recv(65536):
                 time.sleep(self.server.delay)

@@ -1,7 +1,5 @@
 """One-file servers for the simulator: correct ones in several styles, and mistakes as edits of them."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from raft_threads.learn.simulation.one_file.imports import FIRST_SERVER, Program

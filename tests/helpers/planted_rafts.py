@@ -1,7 +1,5 @@
 """docs/my_raft.py with a mistake planted, or written in another sound way; and `check-raft` on such programs."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

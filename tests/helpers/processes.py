@@ -1,15 +1,14 @@
 """Servers and commands as processes of their own: started, watched line by line, killed (§5.5)."""
 
-from __future__ import annotations
-
 import ctypes
 import os
 import signal
 import subprocess
 import sys
 import time
+from collections.abc import Callable
 from pathlib import Path
-from typing import Any, Callable
+from typing import Any
 
 from raw_sockets import PATIENCE
 

@@ -1,7 +1,5 @@
 """A pytest plugin that saves the tests some time. No test depends on it."""
 
-from __future__ import annotations
-
 import gc
 import os
 import shutil

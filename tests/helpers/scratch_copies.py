@@ -1,7 +1,5 @@
 """Makes the scratch copy of an exercise, and checks it."""
 
-from __future__ import annotations
-
 import io
 from pathlib import Path
 from unittest import mock

@@ -5,8 +5,6 @@
 Only tests with the usual time limit take part, and none begins later than that limit before the end.
 """
 
-from __future__ import annotations
-
 import random
 import time
 from itertools import groupby

@@ -1,12 +1,10 @@
 """Simulated clusters for tests of scenarios: each run is traced, and is left behind as a drawing when a test fails."""
 
-from __future__ import annotations
-
 import tempfile
 from collections.abc import Sequence
 from contextlib import ExitStack, suppress
 from pathlib import Path
-from typing import Any, Union
+from typing import Any
 
 from raft_threads.learn.diagrams.command import NothingToDraw, write_svg
 from raft_threads.learn.diagrams.run import Run
@@ -41,7 +39,7 @@ class SimulatedRuns:
     def __exit__(self, *details: Any) -> None:
         self._open.close()
 
-    def __call__(self, servers: Union[int, Sequence[str]] = 3, **settings: Any) -> SimulatedCluster:
+    def __call__(self, servers: int | Sequence[str] = 3, **settings: Any) -> SimulatedCluster:
         """Start a cluster of `servers` (n1, n2, ... if it is a number); the `settings` are SimulatedCluster's."""
         names = [f"n{number + 1}" for number in range(servers)] if isinstance(servers, int) else list(servers)
         records: list[Record] = []

@@ -42,7 +42,7 @@ def outcome(call, *arguments, **more):
         return type(error).__name__
     except ConnectionError:
         return "broken connection"
-    except socket.timeout:
+    except TimeoutError:
         return "timeout"
     except Exception as error:
         return type(error).__name__
@@ -215,7 +215,7 @@ def a_deadline_in_whole_milliseconds_passes():
 @program
 def all_clocks_tell_the_same_time():
     moment = datetime.datetime
-    first, utc = time.time(), moment.utcnow().replace(tzinfo=datetime.timezone.utc)
+    first, utc = time.time(), moment.utcnow().replace(tzinfo=datetime.UTC)
     readings = [time.time_ns() / 1e9, moment.now().timestamp(), moment.today().timestamp(), utc.timestamp()]
     last = time.time()
     return [first - 1 < each < last + 1 for each in readings], moment.utcnow().tzinfo, outcome(time.sleep, -1)

@@ -3,13 +3,12 @@
 Its servers print their states. A rule of Fig. 2 can be left out. A seed decides everything, also crashes and losses.
 """
 
-from __future__ import annotations
-
 import heapq
 import json
 import random
+from collections.abc import Callable
 from contextlib import nullcontext, suppress
-from typing import Any, Callable
+from typing import Any
 
 FOLLOWER, CANDIDATE, LEADER = "Follower", "Candidate", "Leader"
 

@@ -1,11 +1,8 @@
 """Snapshots and directories for the tests of §7: what stands in them follows from the last included index."""
 
-from __future__ import annotations
-
 import json
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
-from typing import Callable, Optional
 
 import pytest
 from drawing import entries_of
@@ -85,7 +82,7 @@ def replace_log(storage: Storage, entries: Sequence[LogEntry]) -> None:
     """Have the disk hold only `entries`, which follow on the snapshot that counts."""
     try:
         reader = storage.open_snapshot()
-    except (ValueError, StorageError):
+    except ValueError, StorageError:
         start = SnapshotMetadata()
     else:
         start = reader.metadata
@@ -97,7 +94,7 @@ def anything(records: Iterable[bytes]) -> None:
     """Find nothing wrong with the records of a snapshot."""
 
 
-def send_snapshot(storage: Storage, data: bytes, chunk_bytes: int = 50) -> Optional[SnapshotMetadata]:
+def send_snapshot(storage: Storage, data: bytes, chunk_bytes: int = 50) -> SnapshotMetadata | None:
     """Bring a leader's snapshot in chunks; return what `adopt_received` does."""
     for offset in range(0, len(data), chunk_bytes):
         storage.store_chunk(offset, data[offset : offset + chunk_bytes])

@@ -1,10 +1,7 @@
 """What a server does with its disk, step by step, and what must be there if it crashes in between (§5.5, §7)."""
 
-from __future__ import annotations
-
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
-from typing import Callable
 
 from drawing import entries_of
 from snapshots import (

@@ -1,7 +1,5 @@
 """Look into a drawing: its groups, what they tell, and the text in it."""
 
-from __future__ import annotations
-
 from xml.etree import ElementTree
 
 from raft_threads.learn.diagrams.space_time import SpaceTime

@@ -3,8 +3,6 @@
 The package has its own `platforms.py`. The expected words don't come from there, or a mistake in it would fail no test.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import shlex

@@ -1,10 +1,8 @@
 """Tells the checks of Fig. 3 a story: hand-made events, in the order in which servers report them."""
 
-from __future__ import annotations
-
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from typing import Any, Callable, Optional
+from typing import Any
 
 import pytest
 from drawing import FIVE, THREE, entries_of
@@ -40,7 +38,7 @@ class Telling:
             verb, *words = step.split()
             getattr(self, verb)(*(int(word) if word.isdigit() else word for word in words))
 
-    def tell(self, kind: type[Event], server: str, now: Optional[dict[str, Any]] = None, **fields: Any) -> None:
+    def tell(self, kind: type[Event], server: str, now: dict[str, Any] | None = None, **fields: Any) -> None:
         """Tell of one event; `now` is what has changed in the state of `server`, all else being as it was."""
         log = self.logs[server]
         last = log[-1] if log else LogEntry(0, 0)
@@ -68,7 +66,7 @@ class Telling:
         """`server` restarts in `term` with entries of these terms."""
         self.restart(server, entries_of(*terms), term=term)
 
-    def restart(self, server: str, log: Optional[Sequence[LogEntry]] = None, **disk: Any) -> None:
+    def restart(self, server: str, log: Sequence[LogEntry] | None = None, **disk: Any) -> None:
         """`server` crashes and is back with `log` and `disk`: by default with all that it had."""
         before = self.states[server]
         self.states[server] = NEW_SERVER._replace(term=before.term, voted_for=before.voted_for)

@@ -1,7 +1,5 @@
 """A program on a pseudo-terminal, as in a debugging session: reads its prompts, types commands, and watches."""
 
-from __future__ import annotations
-
 import os
 import re
 import select

@@ -1,10 +1,8 @@
 """Traces made by hand: a few records that tell exactly what a test is about."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
-from typing import Any, Optional, Union
+from typing import Any
 
 from telling import NEW_SERVER
 
@@ -39,7 +37,7 @@ class Script:
             verb, *words = step.split()
             getattr(self, verb)(*(WORDS.get(word, word) for word in words))
 
-    def event(self, kind: type[Event], server: str, state: Optional[dict[str, Any]] = None, **fields: Any) -> int:
+    def event(self, kind: type[Event], server: str, state: dict[str, Any] | None = None, **fields: Any) -> int:
         """Add an event that changes the server's state so; return its position."""
         self._states[server] = self._states[server]._replace(**(state or {}))
         return self._add(kind(server, self._now(), self._states[server], **fields))
@@ -82,7 +80,7 @@ class Script:
     def stop(self, server: str) -> None:
         self.event(events.Stopped, server, failure=None)
 
-    def lose(self, sender: str, receiver: str, message: Union[Request, Reply]) -> None:
+    def lose(self, sender: str, receiver: str, message: Request | Reply) -> None:
         self.around(
             environment.MessageLost, sender=sender, receiver=receiver, message_id=1, message=message, reason="noise"
         )
@@ -108,7 +106,7 @@ class Script:
         self.hear(winner, voter, request, reply, role=Role.LEADER, leader_id=winner)
         self.event(events.BecameLeader, winner)
 
-    def pass_time(self, milliseconds: Union[int, str]) -> None:
+    def pass_time(self, milliseconds: int | str) -> None:
         self.milliseconds += int(milliseconds)
 
     def trace(self, **metadata: Any) -> Trace:

@@ -3,8 +3,6 @@
 Only the processes and the clock are replaced. The network, the faults, the checkers and the report are the real ones.
 """
 
-from __future__ import annotations
-
 import argparse
 import io
 import json

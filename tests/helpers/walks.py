@@ -49,7 +49,9 @@ class Walk:
     def _note(self, answer):
         self.answer = answer
         self._thread = [self._thread, *re.findall(r"^(\S+) at [\d.]+ s\b", answer, re.MULTILINE)][-1]
-        self.stops += [(self._thread, *place) for place in re.findall(r"^> .*?(\w+)\.py\(\d+\)(\S+?)\(", answer, re.M)]
+        self.stops += [
+            (self._thread, *place) for place in re.findall(r"^> .*?(\w+)\.py\(\d+\)(\S+?)\(", answer, re.MULTILINE)
+        ]
         return answer
 
     def passes(self, *steps):

@@ -4,8 +4,6 @@
 lines to the file NAME.jsonl before another server can learn of the step, so that `kill -9` loses none that matter.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import tempfile

@@ -1,7 +1,5 @@
 """The web site, written once for all tests, with the runs that they play; and a server for it on this machine."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """The processes of `all_cores.py`. A worker gets the numbers of its tests, and sends their reports back, as JSON."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal
@@ -121,7 +119,7 @@ class Worker:
         """Handle the worker's next message. Return False if the worker has died."""
         try:
             kind, *values = json.loads(self._connection.recv_bytes())
-        except (EOFError, OSError):
+        except EOFError, OSError:
             return False
         if kind == "breakpoint":
             raise BreakpointReached

@@ -1,7 +1,5 @@
 """`--cluster` as people write it."""
 
-from __future__ import annotations
-
 import pytest
 
 from raft_threads.server.network.addresses import Address, format_cluster, parse_address, parse_cluster

@@ -1,7 +1,5 @@
 """The whole server in one file: started, killed and restarted as processes. The checks judge what it did."""
 
-from __future__ import annotations
-
 import errno
 import json
 import os

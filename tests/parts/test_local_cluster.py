@@ -3,8 +3,6 @@
 Whatever else can happen to servers is played in virtual time, in tests/cluster.
 """
 
-from __future__ import annotations
-
 import socket
 import threading
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A data directory on Linux and macOS: which locks, syncs and permissions it has (Fig. 2, "Persistent state")."""
 
-from __future__ import annotations
-
 import errno
 import os
 import stat

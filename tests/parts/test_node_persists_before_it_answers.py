@@ -1,7 +1,5 @@
 """Fig. 2: persistent state is updated on stable storage before responding to RPCs. Diss. §10.2: one write for many."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

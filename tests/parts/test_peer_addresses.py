@@ -1,7 +1,5 @@
 """§6: a peer may have moved since the operator's list was written, or since the configuration was."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack, closing
 
 import pytest

@@ -3,8 +3,6 @@
 The long run: `.venv/bin/python -m pytest -m soak tests/parts/test_processes_survive_kill_9.py`.
 """
 
-from __future__ import annotations
-
 import threading
 from concurrent.futures import ThreadPoolExecutor
 

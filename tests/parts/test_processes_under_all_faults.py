@@ -1,17 +1,16 @@
 """Server processes that are killed, paused, cut off, replaced and emptied under load stay linearizable (§5.5, §8)."""
 
-from __future__ import annotations
-
 import random
 import signal
 import tempfile
 import threading
 import time
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from functools import partial
 from pathlib import Path
-from typing import Any, Callable
+from typing import Any
 
 import pytest
 from lines import Line

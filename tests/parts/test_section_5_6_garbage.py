@@ -1,7 +1,5 @@
 """§5.6, timing: the collector of garbage must not stop a server for longer than an election timeout."""
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Iterator
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """What an operator means by add, remove and set (§6): the new servers, or a line that says what is wrong."""
 
-from __future__ import annotations
-
 import pytest
 
 from raft_threads.configuration import (

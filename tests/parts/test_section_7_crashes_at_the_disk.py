@@ -1,7 +1,5 @@
 """A crash at any point while files are written, adopted or converted loses nothing that was promised (§7, §5.5)."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

@@ -1,15 +1,12 @@
 """Snapshots in a server's directory (§7, Fig. 12, 13): format, what counts and when, what is refused at the start."""
 
-from __future__ import annotations
-
 import errno
 import json
 import os
 import re
 import tracemalloc
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
-from typing import Callable, Optional
 
 import pytest
 from drawing import entries_of
@@ -299,7 +296,7 @@ def test_a_received_snapshot_that_is_damaged_changes_nothing(tmp_path: Path, dat
     ids=["save", "write", "receive", "replace the log"],
 )
 def test_after_a_failed_fsync_nothing_is_ever_saved_again(
-    tmp_path: Path, step: Callable[[FileStorage], Optional[object]]
+    tmp_path: Path, step: Callable[[FileStorage], object | None]
 ) -> None:
     """The kernel may report the next fsync as a success although the data is gone."""
     lay_out(tmp_path, log_from(3, 1), snapshot_of(2, 1), prev=(2, 1))

@@ -1,12 +1,9 @@
 """The client's side of sessions (§8; Diss. §6.3): what got no answer is sent again, and executed once."""
 
-from __future__ import annotations
-
 import random
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from typing import Callable, Optional
 
 import pytest
 from fake_cluster import (
@@ -226,7 +223,7 @@ def test_when_all_servers_of_its_list_are_gone_the_client_asks_those_that_server
 class Held:
     """The behaviour of a server that holds its first request until the test sets `may_go_on`."""
 
-    def __init__(self, answer: Optional[Message] = None) -> None:
+    def __init__(self, answer: Message | None = None) -> None:
         self.arrived, self.may_go_on = threading.Event(), threading.Event()
         self._answer = answer
 

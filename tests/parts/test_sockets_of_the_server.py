@@ -1,14 +1,12 @@
 """The listening side on real sockets (§5.1): whatever comes in, the server answers it or closes it, and lives on."""
 
-from __future__ import annotations
-
 import runpy
 import socket
 import sys
 import threading
 import time
 from contextlib import suppress
-from typing import Any, Optional
+from typing import Any
 
 import pytest
 from raw_sockets import (
@@ -107,12 +105,12 @@ COMMAND = line({"type": "command", "timeout": 1, "lines": 1}) + b"x\n"
     ],
 )
 def test_clients_and_peers_may_send_only_what_is_theirs(
-    sender: Optional[str], request_line: bytes, complaint: str
+    sender: str | None, request_line: bytes, complaint: str
 ) -> None:
     """A client cannot vote, and a peer cannot slip in commands. Half a message is none."""
     handled: list[Message] = []
 
-    def handle(sender: Optional[str], request: Message) -> Message:
+    def handle(sender: str | None, request: Message) -> Message:
         handled.append(request)
         return answer_by_type(sender, request)
 

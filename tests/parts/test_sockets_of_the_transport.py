@@ -1,15 +1,12 @@
 """The calling side on real sockets (§5.1): one connection kept per peer, and no answer is never a reason to fail."""
 
-from __future__ import annotations
-
 import errno
 import socket
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Callable
 from unittest import mock
 
 import pytest
@@ -244,7 +241,7 @@ def is_full(listener: socket.socket, callers: list[socket.socket]) -> bool:
     caller.settimeout(0.05)
     try:
         caller.connect(listener.getsockname())
-    except socket.timeout:
+    except TimeoutError:
         return True
     return False
 

@@ -1,7 +1,5 @@
 """What both programs do when their output cannot be written, and without a terminal at all."""
 
-from __future__ import annotations
-
 import errno
 import os
 import subprocess

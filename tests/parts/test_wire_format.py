@@ -1,7 +1,5 @@
 """Messages as bytes (docs/wire-format.md): what goes in comes out, and nonsense is refused, never guessed at."""
 
-from __future__ import annotations
-
 import io
 import json
 import random

@@ -1,7 +1,5 @@
 """Tests that run in several processes end as they would in one: tests/helpers/all_cores.py."""
 
-from __future__ import annotations
-
 import os
 import re
 import signal

@@ -3,8 +3,6 @@
 Most mistakes are rules that are left out, as the rule book has it. The others are here. Each search begins at seed 0.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from contextlib import nullcontext

@@ -4,18 +4,16 @@ The chain is replication without threads, JSON or rules: a leader sends a client
 to a file and fsync it. Then the answers return.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import tempfile
 import time
 from array import array
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from multiprocessing import get_context
 from pathlib import Path
-from typing import Any, Callable, Optional
+from typing import Any
 
 from raft_threads.learn.bench.rounds import Round, measure
 from raft_threads.learn.clusters.free_ports import HOST
@@ -70,7 +68,7 @@ def receive(connection: socket.socket) -> bool:
 
 
 @contextmanager
-def answering(file: Optional[int] = None, follower: Optional[socket.socket] = None) -> Iterator[socket.socket]:
+def answering(file: int | None = None, follower: socket.socket | None = None) -> Iterator[socket.socket]:
     """Run a process that answers records; yield a connection to it.
 
     It first appends each record to `file`, and sends it to `follower`. Both ends are connected before the process

@@ -3,15 +3,12 @@
 One thread runs all of them with a selector, so that they take little CPU time from the servers.
 """
 
-from __future__ import annotations
-
 import os
 import selectors
 import socket
 import time
 from array import array
-from collections.abc import Mapping
-from typing import Callable
+from collections.abc import Callable, Mapping
 
 from raft_threads import state_machine
 from raft_threads.learn.bench.rounds import BenchFailed, Round, measure

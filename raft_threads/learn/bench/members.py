@@ -3,8 +3,6 @@
 Each process reads questions from standard input, one line of JSON each, and answers with one line.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """The results of a benchmark: a table of all loads, and a table of comparisons."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from statistics import median
 

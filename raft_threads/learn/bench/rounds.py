@@ -1,14 +1,11 @@
 """One round of a benchmark: the latency of each operation, and the CPU time of each process."""
 
-from __future__ import annotations
-
 import os
 import time
 from array import array
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Callable, Optional
 
 from raft_threads.server.network.client_messages import ServerStatus
 
@@ -32,9 +29,9 @@ class Round:
     longest: float
     cpu: Mapping[str, float] = field(default_factory=dict)
     # The share of all cores that other programs used, or the virtual machine's host; None if unknown.
-    others: Optional[float] = None
-    entries_per_write: Optional[float] = None
-    entries_per_message: Optional[float] = None
+    others: float | None = None
+    entries_per_write: float | None = None
+    entries_per_message: float | None = None
 
     @property
     def rate(self) -> float:

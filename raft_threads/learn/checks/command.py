@@ -4,8 +4,6 @@
 invalid file or one without answers, 3 undecided after --timeout.
 """
 
-from __future__ import annotations
-
 import argparse
 import math
 import os

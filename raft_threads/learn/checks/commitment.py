@@ -1,9 +1,7 @@
 """Judges commitment (§5.3, §5.4): what a leader may commit, who must have it later, and what state machines apply."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from typing import Any, Optional
+from typing import Any
 
 from raft_threads.learn.checks.facts import Facts
 from raft_threads.learn.checks.first_commits import FirstCommits, rules_of_followers
@@ -33,7 +31,7 @@ class Commitment:
         self.counted: dict[str, Entry] = {}
         self.first = FirstCommits(facts)
 
-    def see(self, before: Optional[ServerState], now: ServerState) -> None:
+    def see(self, before: ServerState | None, now: ServerState) -> None:
         """Judge the commit_index of the next state, and what its state machine did."""
         if now.leads() and (before is None or not before.leads() or before.term != now.term):
             # By Fig. 2, the latest term has committed the most. With another rule for commitment, it need not have.
@@ -52,7 +50,7 @@ class Commitment:
         if now.applied is not None:
             self._see_answer(before, now, *now.applied)
 
-    def _see_commit(self, before: Optional[ServerState], now: ServerState, log: Entry, old: int) -> None:
+    def _see_commit(self, before: ServerState | None, now: ServerState, log: Entry, old: int) -> None:
         facts, commit = self._facts, now.commit_index
         assert commit is not None
         if commit > log.index:
@@ -68,8 +66,8 @@ class Commitment:
         elif before is not None and commit not in self.committed and now.bounds is None:  # messages miss some commits
             if self.first.see(before, now, entry):
                 self._see_committed(entry, now)
-        newly: Optional[Entry] = entry
-        differs: Optional[Entry] = None
+        newly: Entry | None = entry
+        differs: Entry | None = None
         while newly is not None and newly.index > old:
             first, there = self.committed.setdefault(newly.index, (newly, now))
             if first is newly and there is not now:
@@ -93,7 +91,7 @@ class Commitment:
             if term > now.term:
                 self._check_complete(leader, entry, now, now)
 
-    def _see_leaders_commit(self, before: Optional[ServerState], now: ServerState, entry: Entry) -> None:
+    def _see_leaders_commit(self, before: ServerState | None, now: ServerState, entry: Entry) -> None:
         """Check that the entry is of the leader's term (§5.4.2), and that a majority stores it."""
         facts = self._facts
         if entry.term != now.term:
@@ -130,7 +128,7 @@ class Commitment:
             text += "that the entry is stored there"
             self._facts.wrong(COMMITMENT, text, None, now, "F2.Leaders.4", "F2.Leaders.3.1", "F2.State.7")
 
-    def _stored(self, later: ServerState, entry: Entry, moment: ServerState) -> Optional[bool]:
+    def _stored(self, later: ServerState, entry: Entry, moment: ServerState) -> bool | None:
         """Return whether the next state of a server shows that it had `entry` at `moment`; None if the next one may."""
         is_soon = self._facts.is_soon_after(later, moment)
         if later.log is None or (is_soon and later.log.has(entry)):
@@ -177,7 +175,7 @@ class Commitment:
         self._report_match(leader, follower, entry)
         may_be_in_a_snapshot = leader.commit_index is None or index <= leader.commit_index
 
-        def has_it(later: Optional[ServerState]) -> Optional[bool]:
+        def has_it(later: ServerState | None) -> bool | None:
             if later is None:
                 return not facts.in_order or leader.has_discarded(entry)
             if later.server != follower:
@@ -211,13 +209,13 @@ class Commitment:
 
     # State machines (§2)
 
-    def _see_applied_too_early(self, before: Optional[ServerState], now: ServerState, index: int) -> None:
+    def _see_applied_too_early(self, before: ServerState | None, now: ServerState, index: int) -> None:
         """Check that only committed entries are applied. A snapshot may bring others ahead of commit_index (§7)."""
         if index not in self.committed:
             text = f"{now.server} has applied entry {index}, but its commit_index is only {now.commit_index}"
             self._facts.wrong(STATE_MACHINE_SAFETY, text, before, now, "F2.AllServers.1")
 
-    def _see_answer(self, before: Optional[ServerState], now: ServerState, entry: Entry, answer: Any) -> None:
+    def _see_answer(self, before: ServerState | None, now: ServerState, entry: Entry, answer: Any) -> None:
         """Check that all state machines get the same entries, in order, and answer the same."""
         index, last = entry.index, None if before is None else before.last_applied
         if index > (now.commit_index or 0) or (last is not None and index != last + 1) or index != now.last_applied:
@@ -255,6 +253,6 @@ def _what_it_had_restored(state: ServerState) -> str:
     return f"{state.server} had restored {snapshot}"
 
 
-def text_of(result: Optional[bytes]) -> str:
+def text_of(result: bytes | None) -> str:
     """Return a state machine's result as text."""
     return "nothing" if result is None else result.decode("utf-8", "replace")

@@ -5,15 +5,13 @@ of their values form a block: no other operation can take effect in between. So 
 needs no search, however many requests are in flight at once.
 """
 
-from __future__ import annotations
-
 import math
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import replace
 from itertools import accumulate
-from typing import Any, NamedTuple, Optional
+from typing import Any, NamedTuple
 
 from raft_threads.learn.checks.histories import CAS, READ, WRITE, Operation, is_failed_cas
 
@@ -69,7 +67,7 @@ def conflict(operations: Sequence[Operation]) -> list[Operation]:
     return [operations[number] for number in kept]
 
 
-def _blocks(operations: Sequence[Operation]) -> Optional[list[Block]]:
+def _blocks(operations: Sequence[Operation]) -> list[Block] | None:
     """Return the blocks, or None if the operations of one block contradict each other."""
     writers = {_written(each): each for each in operations if each.f != READ}
     readers: dict[Value, list[Operation]] = defaultdict(list)
@@ -93,7 +91,7 @@ def _blocks(operations: Sequence[Operation]) -> Optional[list[Block]]:
     return blocks
 
 
-def _values_that_took_effect(writers: _Writers, readers: _Readers) -> Optional[set[Value]]:
+def _values_that_took_effect(writers: _Writers, readers: _Readers) -> set[Value] | None:
     """Return the values that the key must have had, or None if no operation wrote one of them.
 
     An operation without an answer must have taken effect if its value was seen. Otherwise, assume that it has not.
@@ -113,7 +111,7 @@ def _values_that_took_effect(writers: _Writers, readers: _Readers) -> Optional[s
     return effective
 
 
-def _successors(effective: set[Value], writers: _Writers) -> Optional[dict[Value, Value]]:
+def _successors(effective: set[Value], writers: _Writers) -> dict[Value, Value] | None:
     """Return for each value the one by which a cas has replaced it, or None if two have replaced the same value."""
     swapped_in = [value for value in effective if writers[value].f == CAS]
     successors = {_expected(writers[value]): value for value in swapped_in}
@@ -133,7 +131,7 @@ def _take_chain(
     return steps
 
 
-def _block(steps: list[list[Operation]]) -> Optional[Block]:
+def _block(steps: list[list[Operation]]) -> Block | None:
     """Return the block in which these groups of operations take effect in turn; None if their times forbid that."""
     first_answer, last_invocation = math.inf, -math.inf
     for step in filter(None, steps):

@@ -4,8 +4,6 @@ Keywords and symbols become text: `:read` is "read". Lists, vectors and sets bec
 `#jepsen.history.Op` are skipped, and so is a value after `#_`.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import re
@@ -15,7 +13,7 @@ from typing import Any
 _SPACE = re.compile(r"[\s,]*(?:;[^\n]*[\s,]*)*")
 # Text, a bracket, `#_`, or a word. A character such as `\]` is a word, too.
 _TOKEN = re.compile(
-    r""""[^"\\]*(?:\\.[^"\\]*)*"|\#?\{|\#_|[\[\](){}]|(?:\\.|[^\s,;"\[\](){}])[^\s,;"\[\](){}]*""", re.S
+    r""""[^"\\]*(?:\\.[^"\\]*)*"|\#?\{|\#_|[\[\](){}]|(?:\\.|[^\s,;"\[\](){}])[^\s,;"\[\](){}]*""", re.DOTALL
 )
 _CLOSING = {"[": "]", "(": ")", "{": "}", "#{": "}"}
 _WORDS = {"nil": None, "true": True, "false": False, "##Inf": math.inf, "##-Inf": -math.inf, "##NaN": math.nan}

@@ -1,9 +1,7 @@
 """Turns the events of this project's servers, and so recorded traces, into the states that the judge reads."""
 
-from __future__ import annotations
-
-from collections.abc import Sequence
-from typing import Any, Callable, Optional
+from collections.abc import Callable, Sequence
+from typing import Any
 
 from raft_threads.configuration import Configuration, parse_configuration
 from raft_threads.learn.checks.properties import SERVER_STATE, InvariantViolation
@@ -58,7 +56,7 @@ class StatesOfEvents:
             events.SnapshotInstalled: self._install_snapshot,
         }
 
-    def state_after(self, event: Event) -> Optional[ServerState]:
+    def state_after(self, event: Event) -> ServerState | None:
         """Return the state after `event`, unless nothing has changed or another event of this step follows."""
         server, state, kind = event.server, event.state, type(event)
         log = self._logs.get(server, self._first)

@@ -1,11 +1,9 @@
 """Keeps exit code 1 for "wrong". Python also exits with 1 after an exception, and scripts take that for a verdict."""
 
-from __future__ import annotations
-
 import sys
 import traceback
 from bdb import BdbQuit
-from typing import Callable
+from collections.abc import Callable
 
 from raft_threads.server.system.streams import complaint_about, forget_the_rest, printable
 

@@ -1,10 +1,8 @@
 """What the judge knows of a run so far, and what it has found."""
 
-from __future__ import annotations
-
 from collections import Counter
-from collections.abc import Collection, Iterable
-from typing import Callable, NamedTuple, Optional
+from collections.abc import Callable, Collection, Iterable
+from typing import NamedTuple
 
 from raft_threads.learn.checks.states import Entry, ServerState, Sets
 
@@ -41,7 +39,7 @@ class Doubt(NamedTuple):
     can't know yet.
     """
 
-    explains: Callable[[Optional[ServerState]], Optional[bool]]
+    explains: Callable[[ServerState | None], bool | None]
     finding: Finding
 
 
@@ -61,9 +59,9 @@ class Facts:
         # By term: the first state of its leader.
         self.leaders: dict[int, ServerState] = {}
         # By field: where it first went back as it may in a restart, which printed lines don't report. From, and to.
-        self.falls: dict[str, tuple[ServerState, Optional[int], Optional[int]]] = {}
+        self.falls: dict[str, tuple[ServerState, int | None, int | None]] = {}
         # The place of each first state after a restart, if that is known. It is when we kill the servers ourselves.
-        self.restarts: Optional[Collection[object]] = None
+        self.restarts: Collection[object] | None = None
         # By rule: the first state that departs from it, and a sentence on that. Safety need not depend on such a rule.
         self.departures: dict[str, tuple[ServerState, str]] = {}
         self.seen: Counter[str] = Counter()
@@ -74,7 +72,7 @@ class Facts:
         self,
         property: str,
         sentence: str,
-        earlier: Optional[ServerState],
+        earlier: ServerState | None,
         later: ServerState,
         *rules: str,
         is_lost: bool = False,
@@ -85,12 +83,12 @@ class Facts:
         finding = Finding(property, sentence, earlier or later, later, rules, is_lost, self.number, advice)
         self.found.append(finding._replace(undoes_a_commit=undoes_a_commit))
 
-    def doubt(self, explains: Callable[[Optional[ServerState]], Optional[bool]]) -> None:
+    def doubt(self, explains: Callable[[ServerState | None], bool | None]) -> None:
         """Withdraw the last finding until `explains` decides. In exact order it stands."""
         if not self.exact:
             self.doubts.append(Doubt(explains, self.found.pop()._replace(lacks_a_line=True)))
 
-    def look_at_doubts(self, now: Optional[ServerState]) -> None:
+    def look_at_doubts(self, now: ServerState | None) -> None:
         """Decide what the next state makes clear, or the end of the run."""
         open_doubts = []
         for doubt in self.doubts:
@@ -128,7 +126,7 @@ class Facts:
         self,
         moment: ServerState,
         agreeing: set[str],
-        agrees: Callable[[ServerState], Optional[bool]],
+        agrees: Callable[[ServerState], bool | None],
     ) -> None:
         """Withdraw the last finding, that only `agreeing` agree at `moment`, until the others' next states are there.
 
@@ -136,7 +134,7 @@ class Facts:
         """
         asked = set(self.members(moment) - agreeing)
 
-        def explains(now: Optional[ServerState]) -> Optional[bool]:
+        def explains(now: ServerState | None) -> bool | None:
             if now is None:  # a server may have more to say: it was killed, and what it printed is lost
                 silent = asked - self.latest.keys() if self.in_order else asked
                 return self.is_majority(moment, agreeing | silent)

@@ -3,10 +3,6 @@
 `Invariants` stops a run at the first step that breaks a rule, when nothing may be lost yet.
 """
 
-from __future__ import annotations
-
-from typing import Optional
-
 from raft_threads.learn.checks.event_states import StatesOfEvents
 from raft_threads.learn.checks.invariants import raise_first
 from raft_threads.learn.checks.judge import Judge
@@ -19,7 +15,7 @@ class FigureThree:
     It must hear all events of a cluster, one at a time, from the first start on.
     """
 
-    kinds: Optional[EventKinds] = None
+    kinds: EventKinds | None = None
 
     def __init__(self) -> None:
         self._states = StatesOfEvents((), strict=False)

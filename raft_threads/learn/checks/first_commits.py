@@ -4,10 +4,6 @@ Many programs print a line where they save their state. A leader that raises its
 commits have no line. The follower therefore gets the benefit of the doubt if a leader may have committed the entry.
 """
 
-from __future__ import annotations
-
-from typing import Optional
-
 from raft_threads.learn.checks.facts import Facts, Finding
 from raft_threads.learn.checks.properties import COMMITMENT
 from raft_threads.learn.checks.states import Entry, ServerState
@@ -19,7 +15,7 @@ class FirstCommits:
     def __init__(self, facts: Facts) -> None:
         self.facts = facts
         # The first commit that a follower's line showed, but no leader's line.
-        self.hidden: Optional[Finding] = None
+        self.hidden: Finding | None = None
 
     def see(self, before: ServerState, now: ServerState, entry: Entry) -> bool:
         """Judge a server that commits `entry` first, and not as a leader. Return whether it is committed."""
@@ -63,9 +59,9 @@ class _Doubt:
         self._finding, self._follower, self._entry = finding, follower, entry
         self.is_stored = commits.is_stored(entry, follower)
         # The leader that must have told the follower, if we know that.
-        self.told_by: Optional[str] = None
+        self.told_by: str | None = None
 
-    def is_committed(self, later: Optional[ServerState]) -> Optional[bool]:
+    def is_committed(self, later: ServerState | None) -> bool | None:
         """Return whether the follower was right, after a `later` line or at the end. None means: keep asking."""
         if later is None:
             return self._was_hidden() or not self.facts.in_order

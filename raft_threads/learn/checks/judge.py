@@ -7,10 +7,7 @@ check costs as much as what has changed, however long the logs are: it relies on
 paper).
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
-from typing import Optional
 
 from raft_threads.learn.checks.commitment import Commitment
 from raft_threads.learn.checks.facts import Facts, Finding
@@ -107,7 +104,7 @@ class Judge:
         is_running = self.facts.exact and not now.restarted
         self.facts.wrong(SERVER_STATE if is_running else PERSISTENCE, text, before, now, "F2.State.1")
 
-    def _see_restart(self, before: ServerState, now: ServerState) -> tuple[Optional[ServerState], ServerState]:
+    def _see_restart(self, before: ServerState, now: ServerState) -> tuple[ServerState | None, ServerState]:
         """Return the state that `now` continues, after a restart that no line reports."""
         if before.leads() and now.leads() and before.term == now.term:
             return before, now

@@ -4,10 +4,6 @@ A program may print in the middle of a step, with new entries but still its old 
 if the step ends like that. `server_state.py` does this job for our own servers, whose steps are always whole.
 """
 
-from __future__ import annotations
-
-from typing import Optional
-
 from raft_threads.learn.checks.facts import Facts
 from raft_threads.learn.checks.properties import LOG_MATCHING, SERVER_STATE
 from raft_threads.learn.checks.states import CANDIDATE, FOLLOWER, Entry, ServerState
@@ -26,7 +22,7 @@ class OwnLines:
         # By candidate and term: the first step in which it accepted entries of that term.
         self._accepting: dict[tuple[str, int], _Step] = {}
 
-    def see(self, before: Optional[ServerState], now: ServerState) -> None:
+    def see(self, before: ServerState | None, now: ServerState) -> None:
         """Check the next state."""
         if before is None:
             if (now.role, now.term) == (FOLLOWER, 0):
@@ -110,7 +106,7 @@ class _Step:
         is_order_known = self._facts.in_order or not self._facts.is_soon_after(later, self._half)
         return is_order_known and later.log is not None and (later.log.term, later.log.index) > self._newest
 
-    def adopts_the_term(self, later: Optional[ServerState]) -> Optional[bool]:
+    def adopts_the_term(self, later: ServerState | None) -> bool | None:
         """Return whether the step adopts the term of its last entry, or None if we can't tell yet (see `Doubt`)."""
         if later is None:
             return self._may_have_been_stopped()

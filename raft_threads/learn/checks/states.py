@@ -1,9 +1,7 @@
 """What the judge reads: the State box of Fig. 2, as one server has it after a step."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from typing import Any, NamedTuple, Optional
+from typing import Any, NamedTuple
 
 # The sets of servers whose majorities decide: one, or two in joint consensus (§6).
 Sets = tuple[frozenset[str], ...]
@@ -21,9 +19,9 @@ class Entry:
 
     __slots__ = ("after", "before", "index", "jump", "sets", "term", "what")
 
-    def __init__(self, index: int = 0, term: int = 0, before: Optional[Entry] = None, what: Any = None) -> None:
+    def __init__(self, index: int = 0, term: int = 0, before: Entry | None = None, what: Any = None) -> None:
         self.index, self.term, self.before, self.what = index, term, before, what
-        self.sets: Optional[Sets] = None if before is None else before.sets
+        self.sets: Sets | None = None if before is None else before.sets
         self.after: tuple[Entry, ...] = ()
         # An earlier entry, 1, 3, 7, 15, ... places back. Two equal jumps combine, so `at` needs about log(n) steps.
         self.jump: Entry = before or self
@@ -42,9 +40,9 @@ class Entry:
         self.after += (entry,)
         return entry
 
-    def at(self, index: int) -> Optional[Entry]:
+    def at(self, index: int) -> Entry | None:
         """Return the entry at `index` of the log that ends here; None if there is none, or it isn't known."""
-        entry: Optional[Entry] = self
+        entry: Entry | None = self
         while entry is not None and entry.index > index:
             entry = entry.jump if index <= entry.jump.index < entry.index else entry.before
         return entry if entry is not None and entry.index == index else None
@@ -82,7 +80,7 @@ class Disk(NamedTuple):
     """What a server has told others, and so must find on its disk after a crash (Fig. 2, "Persistent state")."""
 
     term: int
-    voted_for: Optional[str]
+    voted_for: str | None
     log: Entry
 
 
@@ -104,31 +102,31 @@ class ServerState(NamedTuple):
 
     server: str
     term: int
-    role: Optional[str] = None
-    voted_for: Optional[str] = None
-    commit_index: Optional[int] = None
-    log: Optional[Entry] = None
+    role: str | None = None
+    voted_for: str | None = None
+    commit_index: int | None = None
+    log: Entry | None = None
     # Whether voted_for is known. If so, None means that the server hasn't voted in this term.
     tells_vote: bool = True
-    match_index: Optional[Mapping[str, int]] = None
-    last_applied: Optional[int] = None
+    match_index: Mapping[str, int] | None = None
+    last_applied: int | None = None
     # The entry that the state machine applied last, and its answer.
-    applied: Optional[tuple[Entry, Any]] = None
+    applied: tuple[Entry, Any] | None = None
     # The last entry of the snapshot that its state machine has restored since it started; 0 if there is none.
     restored: int = 0
-    leader_id: Optional[str] = None
+    leader_id: str | None = None
     # What is definitely on disk. None: all of this state.
-    disk: Optional[Disk] = None
+    disk: Disk | None = None
     restarted: bool = False
-    when: Optional[float] = None
+    when: float | None = None
     # Where the state comes from: a line, an event.
     place: Any = None
     # Where the printed log begins, if the line says so.
-    first_index: Optional[int] = None
-    bounds: Optional[Bounds] = None
+    first_index: int | None = None
+    bounds: Bounds | None = None
 
     @property
-    def stored(self) -> Optional[Entry]:
+    def stored(self) -> Entry | None:
         """The log as far as others may count on it."""
         return self.log if self.disk is None else self.disk.log
 

@@ -1,10 +1,7 @@
 """Cuts connections between real servers: lost messages and partitions (§5.3, §5.5)."""
 
-from __future__ import annotations
-
 import threading
-from collections.abc import Iterable, Mapping
-from typing import Callable
+from collections.abc import Callable, Iterable, Mapping
 
 from raft_threads.messages import Reply, Request
 from raft_threads.server.events.environment import EnvironmentEvent, Link, LinksCut, LinksHealed, links_between

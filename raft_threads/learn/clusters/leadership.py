@@ -1,10 +1,7 @@
 """Which server leads? In a partitioned cluster, two servers may say so, and a third may have the newest term (§5.2)."""
 
-from __future__ import annotations
-
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
-from typing import Callable, Optional
 
 from raft_threads.configuration import Configuration
 from raft_threads.server.network.client_messages import ServerStatus
@@ -22,25 +19,25 @@ class Leadership:
         """Return all servers that believe that they lead."""
         return [server for server, status in self.statuses.items() if status.role == "leader"]
 
-    def newest_leader(self) -> Optional[str]:
+    def newest_leader(self) -> str | None:
         """Return the leader that was elected last, whether or not any server still follows it."""
         return max(self.leaders(), key=lambda leader: self.statuses[leader].term, default=None)
 
-    def leader_of_newest_term(self, among: Collection[str]) -> Optional[str]:
+    def leader_of_newest_term(self, among: Collection[str]) -> str | None:
         """Return a leader `among` these servers, if none of them is a member of its cluster with a newer term."""
         for leader in self.leaders():
             if leader in among and not self._is_behind(leader, among):
                 return leader
         return None
 
-    def leader_of_majority(self) -> Optional[str]:
+    def leader_of_majority(self) -> str | None:
         """Return a leader that can commit: it reaches a majority, and no server whose reply would depose it (§5.1)."""
         for leader in self.leaders():
             if self._reaches_majority(leader) and not self._is_behind(leader, self.reached_by(leader)):
                 return leader
         return None
 
-    def best_leader(self, fallback: Optional[str] = None) -> Optional[str]:
+    def best_leader(self, fallback: str | None = None) -> str | None:
         """Return the leader of a majority, or else that of the newest term, or else `fallback` if it still leads."""
         leader = self.leader_of_majority() or self.leader_of_newest_term(self.statuses)
         if leader is None and fallback in self.leaders():

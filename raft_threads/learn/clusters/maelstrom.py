@@ -3,8 +3,6 @@
 python3 run_demo.py check-raft --kill python3 -m raft_threads.learn.clusters.maelstrom
 """
 
-from __future__ import annotations
-
 import json
 import os
 import sys
@@ -16,7 +14,7 @@ from pathlib import Path
 from queue import Empty, SimpleQueue
 from tempfile import TemporaryDirectory
 from threading import Thread
-from typing import Any, Optional
+from typing import Any
 
 from raft_threads.messages import Reply, Request
 from raft_threads.server.events.events import Event, EventKinds
@@ -37,7 +35,7 @@ TIMING = Timing(0.5, 1.0, 0.15)
 class Server:
     """The transport and the observer of a node. RPCs look as they do in a trace."""
 
-    kinds: Optional[EventKinds] = None
+    kinds: EventKinds | None = None
 
     def __init__(self, name: str, names: list[str], folder: Path) -> None:
         self._ids = count(time.time_ns() // 1000)  # a late reply must not fit a request after a restart

@@ -1,7 +1,5 @@
 """`run_demo.py figure-8` and its like: play a figure of the paper, and show it scene by scene (Fig. 1, 4 to 13)."""
 
-from __future__ import annotations
-
 import argparse
 import inspect
 import sys

@@ -1,9 +1,7 @@
 """What the shell says of servers that get no majority: why they can neither win an election nor commit (§5.2)."""
 
-from __future__ import annotations
-
 from collections import Counter
-from typing import NamedTuple, Optional
+from typing import NamedTuple
 
 from raft_threads.configuration import Configuration
 from raft_threads.learn.clusters.leadership import Leadership
@@ -45,7 +43,7 @@ class Minorities:
         self._elections: Counter[_Minority] = Counter()
         self._hidden: set[_Minority] = set()
         # How often each other server has timed out since a leader was elected. Only counted for the shell.
-        self._timeouts: Optional[Counter[str]] = None
+        self._timeouts: Counter[str] | None = None
 
     def update(self, now: Leadership) -> None:
         """Note which servers reach no majority `now`."""

@@ -4,16 +4,14 @@ The terminal is told to insert rows above the prompt. Erasing and redrawing the 
 because Python's readline doesn't tell where that is.
 """
 
-from __future__ import annotations
-
 import math
 import os
 import re
 import shutil
 import sys
 import unicodedata
+from collections.abc import Callable
 from importlib import import_module
-from typing import Callable, Optional
 
 from raft_threads.server.system.streams import is_terminal
 
@@ -56,7 +54,7 @@ class PromptLine:
         return "".join(controls)
 
 
-def prompt_line(prompt: str) -> Optional[PromptLine]:
+def prompt_line(prompt: str) -> PromptLine | None:
     """Return the line of `prompt`; None without readline, or without a terminal that can move its cursor."""
     if not (is_terminal(sys.stdin) and is_terminal(sys.stdout)) or os.environ.get("TERM", "dumb") == "dumb":
         return None

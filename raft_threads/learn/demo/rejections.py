@@ -3,10 +3,7 @@
 To Raft, that is just a lost message (§5.5). So the servers retry forever, and the demo would fail without a reason.
 """
 
-from __future__ import annotations
-
 import threading
-from typing import Optional
 
 from raft_threads.learn.demo.stage import Stage
 from raft_threads.server.network.transport import OtherDirectory, PeerDidNotAnswer, PeerRejectedUs
@@ -47,5 +44,5 @@ class Rejections:
         self._stage.note(server, f"{what}: {reason}")
 
 
-def _is_caused_by_a_bad_message(error: Optional[BaseException]) -> bool:
+def _is_caused_by_a_bad_message(error: BaseException | None) -> bool:
     return error is not None and (isinstance(error, BadMessage) or _is_caused_by_a_bad_message(error.__cause__))

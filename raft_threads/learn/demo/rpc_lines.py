@@ -1,9 +1,5 @@
 """Prints the RPCs of the story's first election and first write, with the names that they have in Fig. 2."""
 
-from __future__ import annotations
-
-from typing import Optional
-
 from raft_threads.learn.demo.stage import Stage
 from raft_threads.log import COMMAND, LogEntry
 from raft_threads.messages import AppendEntries, AppendEntriesReply, RequestVote
@@ -15,13 +11,13 @@ from raft_threads.state import Role
 class RpcLines:
     """An observer that adds to the Narration, and falls silent after the first election and after the first write."""
 
-    kinds: Optional[EventKinds] = frozenset(
+    kinds: EventKinds | None = frozenset(
         {events.MessageSent, events.ReplySent, events.VoteReceived, events.EntriesAppended, events.CommitAdvanced}
     )
 
     def __init__(self, stage: Stage) -> None:
         self._stage = stage
-        self._first_write: Optional[LogEntry] = None
+        self._first_write: LogEntry | None = None
         self._said: set[tuple[str, str]] = set()
 
     def observe(self, event: Event) -> None:

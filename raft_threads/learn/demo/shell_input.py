@@ -1,17 +1,15 @@
 """Where the shell's lines come from: a file as an editor saved it, or a terminal with Ctrl-C that may be closed."""
 
-from __future__ import annotations
-
 import io
 import json
 import os
 import signal
 import sys
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from types import FrameType
-from typing import Any, Callable, Optional
+from typing import Any
 
 from raft_threads.server.system.signals import waking_main_thread
 from raft_threads.server.system.streams import is_terminal
@@ -72,7 +70,7 @@ class Keyboard:
             if is_watched:
                 watcher.join()
 
-    def _handle_ctrl_c(self, number: int, frame: Optional[FrameType]) -> None:
+    def _handle_ctrl_c(self, number: int, frame: FrameType | None) -> None:
         if self.command_is_running:
             self.command_is_running = False
             if self._can_interrupt_commands:

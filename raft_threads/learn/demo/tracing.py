@@ -1,14 +1,12 @@
 """Records the events of real servers: a trace, or a drawing of it."""
 
-from __future__ import annotations
-
 import io
 import queue
 import threading
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any, Optional
+from typing import Any
 
 from raft_threads.learn.diagrams.command import NothingToDraw, write_svg
 from raft_threads.learn.diagrams.run import Run
@@ -25,16 +23,16 @@ class SharedTrace:
     one after it has received it.
     """
 
-    kinds: Optional[EventKinds] = None
+    kinds: EventKinds | None = None
 
     def __init__(self, file: Writable, metadata: Mapping[str, Any]) -> None:
         """Prepare to write to `file`, with `metadata` in the header."""
         self._file = file
         self._metadata = metadata
         self._lock = threading.Lock()  # guards the two below, and the file
-        self._writer: Optional[TraceWriter] = None
-        self.failure: Optional[OSError] = None
-        self._unwritten: Optional[queue.SimpleQueue[Optional[Record]]] = None  # during `in_background`
+        self._writer: TraceWriter | None = None
+        self.failure: OSError | None = None
+        self._unwritten: queue.SimpleQueue[Record | None] | None = None  # during `in_background`
 
     def begin(self, servers: Sequence[str]) -> None:
         """Write the header, before the first event. Raises OSError."""
@@ -52,7 +50,7 @@ class SharedTrace:
     @contextmanager
     def in_background(self) -> Iterator[None]:
         """Let another thread write the events of the block, so that no node waits for the file with its lock held."""
-        unwritten: queue.SimpleQueue[Optional[Record]] = queue.SimpleQueue()
+        unwritten: queue.SimpleQueue[Record | None] = queue.SimpleQueue()
 
         def write_all() -> None:
             while (event := unwritten.get()) is not None:
@@ -81,7 +79,7 @@ class SharedTrace:
 class Recording:
     """The files for --trace and --diagram."""
 
-    def __init__(self, trace_path: Optional[Path], diagram_path: Optional[Path], metadata: Mapping[str, Any]) -> None:
+    def __init__(self, trace_path: Path | None, diagram_path: Path | None, metadata: Mapping[str, Any]) -> None:
         """Open the files before the scenario begins. Raises OSError, and then leaves all files as they were."""
         for path in (trace_path, diagram_path):
             if path is not None:

@@ -3,13 +3,11 @@
 Exit codes: 0 done, 1 the trace cannot be read or the drawing cannot be written. argparse itself exits with 2.
 """
 
-from __future__ import annotations
-
 import argparse
 import shutil
 import sys
 from pathlib import Path
-from typing import Any, Optional
+from typing import Any
 
 from raft_threads.cli.commands import Parsed
 from raft_threads.cli.hints import hint, prog
@@ -96,7 +94,7 @@ def run_diagram_command(arguments: argparse.Namespace) -> int:
         return FAILED
 
 
-def write_svg(run: Run, output: Path, title: str, window: Window = Window(), trace: Optional[Path] = None) -> str:
+def write_svg(run: Run, output: Path, title: str, window: Window = Window(), trace: Path | None = None) -> str:
     """Draw `window` of a run into the file `output`, and return what the drawing shows.
 
     If not all of it fits, the text also says how to draw the rest. `trace` is the run's file, if it has one.
@@ -112,7 +110,7 @@ def write_svg(run: Run, output: Path, title: str, window: Window = Window(), tra
     return shows
 
 
-def _how_to_continue(picture: SpaceTime, trace: Optional[Path]) -> str:
+def _how_to_continue(picture: SpaceTime, trace: Path | None) -> str:
     start = f"{picture.rows[-1]:.3f}"
     command = hint("diagram", trace or "run.trace", "--from", start, "-o", f"from-{start}.svg")
     if trace is None:

@@ -4,8 +4,6 @@ Time is not to scale. Rows are close together where much happens at once, gaps g
 passes, and a row moves down until its label touches no other. The axis shows the real time. All lengths are pixels.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import dataclass, field
 from math import log10

@@ -1,8 +1,6 @@
 """Finds what a diagram needs from a whole run: times, deliveries, cuts, and messages that changed nothing (§5.2)."""
 
-from __future__ import annotations
-
-from typing import Any, Optional
+from typing import Any
 
 from raft_threads.messages import AppendEntries
 from raft_threads.server.events.deliveries import Delivery, find_deliveries
@@ -45,9 +43,9 @@ class Run:
         return delivery in self._quiet
 
 
-def server_of(record: Any) -> Optional[str]:
+def server_of(record: Any) -> str | None:
     """Return the server that `record` is about, or None if it is about several."""
-    name: Optional[str] = getattr(record, "server", None)
+    name: str | None = getattr(record, "server", None)
     return name
 
 

@@ -4,11 +4,9 @@ A row is one record of the trace that has something to show. Rows are in the ord
 are left out: most are idle heartbeats.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from typing import Any, NamedTuple, Optional
+from typing import Any, NamedTuple
 
 from raft_threads.learn.diagrams.labels import describe_record, label_of
 from raft_threads.learn.diagrams.run import Run, is_heartbeat, parts_left, server_of, text_of_cut
@@ -25,8 +23,8 @@ MOST_ROWS = 2000
 class Window(NamedTuple):
     """Which part of a run to show, in seconds since its first record. None: from the beginning, or to the end."""
 
-    first: Optional[float] = None
-    last: Optional[float] = None
+    first: float | None = None
+    last: float | None = None
 
     def holds(self, second: float) -> bool:
         """Return whether `second` is in this part."""
@@ -37,7 +35,7 @@ class Stretch(NamedTuple):
     """A server's role and term from `row` on. It has no role while it is down. `new_term`: its term has changed."""
 
     row: int
-    role: Optional[Role]
+    role: Role | None
     term: int
     new_term: bool
 
@@ -49,8 +47,8 @@ class Arrow(NamedTuple):
     """
 
     delivery: Delivery
-    first: Optional[int]
-    last: Optional[int]
+    first: int | None
+    last: int | None
     kind: str
     fate: str
 
@@ -137,7 +135,7 @@ def _lanes(run: Run, rows: dict[int, int]) -> dict[str, list[Stretch]]:
     A change is drawn at the first row that shows it. Until its first record, a server counts as down.
     """
     lanes: dict[str, list[Stretch]] = {server: [] for server in run.servers}
-    now: dict[str, tuple[Optional[Role], int]] = dict.fromkeys(run.servers, (None, 0))
+    now: dict[str, tuple[Role | None, int]] = dict.fromkeys(run.servers, (None, 0))
     down: set[str] = set()
     begun = False
     for position, record in enumerate(run.records):
@@ -160,7 +158,7 @@ def _lanes(run: Run, rows: dict[int, int]) -> dict[str, list[Stretch]]:
     return lanes
 
 
-def _role_after(record: object, before: tuple[Optional[Role], int], down: bool) -> tuple[Optional[Role], int]:
+def _role_after(record: object, before: tuple[Role | None, int], down: bool) -> tuple[Role | None, int]:
     """Return role and term after `record`. A server that is `down` remains so until it restarts."""
     if isinstance(record, (Stopped, Crashed)):
         return None, before[1]

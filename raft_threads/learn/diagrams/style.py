@@ -4,8 +4,6 @@ Colour-blind readers can tell the colours apart (after Okabe and Ito). In a blac
 stripes differ.
 """
 
-from __future__ import annotations
-
 FOLLOWER, CANDIDATE, LEADER = "#bccad6", "#e69f00", "#0072b2"
 VOTE, APPEND, AXIS, REFUSAL, COMMIT = "#b06f00", "#0072b2", "#a9b8c5", "#d55e00", "#00775a"
 INK, FAINT = "#1d2a35", "#6b7a87"

@@ -1,7 +1,5 @@
 """Draw a space-time diagram as SVG: one file without a script, for any browser or printer."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from html import escape
 

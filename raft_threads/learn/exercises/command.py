@@ -1,14 +1,11 @@
 """`run_demo.py exercise`: make a copy of the project for an exercise, and test the functions written there."""
 
-from __future__ import annotations
-
 import argparse
 import ast
 import os
 import sys
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Optional
 
 from raft_threads.cli.hints import NEEDS_CHECKOUT, hint, prog
 from raft_threads.cli.paths import user_path
@@ -114,7 +111,7 @@ def solution(exercise: Exercise) -> list[str]:
     return [str(ast.get_source_segment(text, functions[name], padded=True)) for name in exercise.functions]
 
 
-def check_copy(directory: Path, expected: Optional[str] = None) -> int:
+def check_copy(directory: Path, expected: str | None = None) -> int:
     """Run the tests of what was written in `directory`. Raises ExerciseError if it is for another than `expected`."""
     directory = Path(os.path.abspath(directory))
     exercise = exercise_in(directory)

@@ -1,7 +1,5 @@
 """Opens the exercise folders that earlier releases have made, without changing a learner's files."""
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterable

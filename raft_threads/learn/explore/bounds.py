@@ -1,8 +1,6 @@
 """How far a search goes. The states multiply with each thing that may happen, so each search allows only a few."""
 
-from __future__ import annotations
-
-from typing import Any, NamedTuple, Optional
+from typing import Any, NamedTuple
 
 
 class Bounds(NamedTuple):
@@ -18,7 +16,7 @@ class Bounds(NamedTuple):
 
     changes: int = 0  # of members, in one log (§6)
     spares: int = 0  # so many of the servers are not members at first
-    new_size: Optional[int] = None  # how many members a change must lead to; by default, any number
+    new_size: int | None = None  # how many members a change must lead to; by default, any number
     snapshots: bool = False  # §7
     reads: int = 0  # at one server (§8)
 
@@ -27,7 +25,7 @@ class Bounds(NamedTuple):
     # These leave out runs, so that larger clusters and more terms are within reach.
     whole_rpcs: bool = False  # no reply is lost, and a leader sends all the entries that it can
     whole_elections: bool = False  # while a candidate has servers to ask, nothing else happens
-    steps: Optional[int] = None  # the longest run; with `progress`, leave it open
+    steps: int | None = None  # the longest run; with `progress`, leave it open
 
     @property
     def names(self) -> list[str]:

@@ -1,9 +1,5 @@
 """Turns the options of `explore` into bounds, and into a rule of the rule book to leave out."""
 
-from __future__ import annotations
-
-from typing import Optional
-
 from raft_threads.cli.hints import hint
 from raft_threads.learn.checks.properties import LIVENESS, STATEMENTS
 from raft_threads.learn.explore.bounds import DEFAULT_BOUNDS, Bounds, bounds_with
@@ -17,7 +13,7 @@ _OUT_OF_REACH = ("F2.RequestVote.1", "F13.1", "F13.5", "F13.7", "S8.7")
 
 
 def bounds_to_search(
-    terms: Optional[int], commands: Optional[int], restarts: bool, late: bool, servers: Optional[int] = None
+    terms: int | None, commands: int | None, restarts: bool, late: bool, servers: int | None = None
 ) -> list[Bounds]:
     """Return our bounds; or the user's, after those of ours that fit into them, since these are searched sooner."""
     if terms is None and commands is None and not restarts and not late:

@@ -5,11 +5,9 @@ A step never changes a server: it makes a changed copy, so that the search can g
 its position in the cluster. `remembered` and `unique` only save time and memory, so you can read past them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from enum import Enum
-from typing import Any, NamedTuple, Optional
+from typing import Any, NamedTuple
 
 from raft_threads.learn.checks.properties import InvariantViolation
 from raft_threads.learn.explore import safety, section_5, section_6, section_7, section_8
@@ -30,7 +28,7 @@ class Cluster(NamedTuple):
     """One state of the search: the servers, the message that is delayed in the network, and the past."""
 
     servers: tuple[Server, ...]
-    delayed: Optional[Rpc]
+    delayed: Rpc | None
     history: History
 
 
@@ -44,8 +42,8 @@ class Step(NamedTuple):
     """What a server does. If it calls another one, `rpc` and `fate` say more. A delayed message needs no `act`."""
 
     server: str
-    act: Optional[Act]
-    rpc: Optional[Rpc] = None
+    act: Act | None
+    rpc: Rpc | None = None
     fate: Fate = Fate.COMPLETE
 
 
@@ -54,7 +52,7 @@ class Exchange(NamedTuple):
 
     sender: Server
     receiver: Server
-    delayed: Optional[Rpc] = None
+    delayed: Rpc | None = None
 
 
 def new_servers(bounds: Bounds) -> list[Server]:
@@ -94,7 +92,7 @@ class Model:
         servers[place], _ = self._after(servers[place], act)
         return Step(servers[place].name, act), cluster._replace(servers=tuple(servers))
 
-    def whole_rpc(self, cluster: Cluster, sender: int, receiver: int) -> Optional[tuple[Step, Cluster]]:
+    def whole_rpc(self, cluster: Cluster, sender: int, receiver: int) -> tuple[Step, Cluster] | None:
         """Return the step in which a server sends all that it can, and gets the reply; None if it sends nothing."""
         servers = list(cluster.servers)
         if receiver not in self._called_by(servers[sender]):
@@ -155,7 +153,7 @@ class Model:
         return [place for place, peer in peers if peer != sender.name and self._requests(sender, peer)]
 
     @remembered
-    def _requests(self, sender: Server, peer: str) -> list[tuple[Act, Server, Optional[Rpc]]]:
+    def _requests(self, sender: Server, peer: str) -> list[tuple[Act, Server, Rpc | None]]:
         """Return each way to call `peer`, with the sender after it, and the request.
 
         A leader may send all new entries, only the first, or a heartbeat.
@@ -173,7 +171,7 @@ class Model:
         may_delay = self.bounds.late and network_is_empty and not is_undisturbed
         steps: dict[Exchange, Step] = {}
         for act, caller, request in self._requests(sender, receiver.name):
-            outcomes: list[tuple[Fate, Optional[Rpc], Exchange]] = []
+            outcomes: list[tuple[Fate, Rpc | None, Exchange]] = []
             if request is not None:
                 answerer, reply = self._answered(receiver, request)
                 outcomes.append((Fate.COMPLETE, reply, Exchange(self._heard(caller, reply), answerer)))

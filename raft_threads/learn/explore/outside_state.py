@@ -3,8 +3,6 @@
 The search goes back and forth between runs. It can't take such a variable along, so one run would leak into another.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from types import FunctionType

@@ -1,7 +1,5 @@
 """What a test that `explore --test` has written needs: fresh servers, and the checks of the search."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from raft_threads.learn.explore import safety

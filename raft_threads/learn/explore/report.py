@@ -1,13 +1,10 @@
 """Runs a search for the command line, and says what it has found, or how far it has looked (Fig. 3)."""
 
-from __future__ import annotations
-
 import sys
 from bdb import BdbQuit
 from collections.abc import Sequence
 from contextlib import nullcontext
 from pathlib import Path
-from typing import Optional
 
 from raft_threads.cli.hints import hint, is_project, prog
 from raft_threads.cli.paragraphs import MARGIN, wrapped
@@ -42,9 +39,9 @@ def search_and_report(
     all_bounds: Sequence[Bounds],
     most_states: int,
     symmetry: bool,
-    without: Optional[str],
-    test: Optional[Path],
-    servers: Optional[int] = None,
+    without: str | None,
+    test: Path | None,
+    servers: int | None = None,
 ) -> int:
     """Search within each of the bounds, with or `without` a rule; print the result, and return the exit code.
 
@@ -67,7 +64,7 @@ def search_and_report(
     except KeyboardInterrupt:
         _print(search, "Interrupted. So far, no property of Figure 3 is violated.")
         return INTERRUPTED
-    except (TooManyStates, MemoryError):
+    except TooManyStates, MemoryError:
         _print(search, "The search has reached its limit on states, and found no violation so far.")
         advice = "Choose smaller bounds, or raise --max-states: a million states need about 1 GB."
         _paragraph(f"{advice} If you have added a field that keeps growing, there are infinitely many states.")
@@ -80,7 +77,7 @@ def search_and_report(
     return 0
 
 
-def _report_all_clear(search: Search, servers: Optional[int]) -> None:
+def _report_all_clear(search: Search, servers: int | None) -> None:
     _print(search, f"No property of Figure 3 is violated in these {sum(search.states.values()):,} states.")
     if not search.has_committed:
         print("But no entry was committed in any of them.")
@@ -110,7 +107,7 @@ def _print(search: Search, verdict: str) -> None:
     _paragraph(verdict)
 
 
-def _report_run(run: Run, source: str, test: Optional[Path], is_size_open: bool) -> None:
+def _report_run(run: Run, source: str, test: Path | None, is_size_open: bool) -> None:
     what, detail = verdict_of(run.error)
     heading = f"This is a shortest run that goes wrong within these bounds: {run.bounds}."
     print(*wrapped(heading, ""), *wrapped(legend_of(run), ""), *lines_of(run), "", what, *wrapped(detail, ""), sep="\n")

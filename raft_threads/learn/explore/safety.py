@@ -1,7 +1,5 @@
 """The five properties of Fig. 3. They speak of the whole run, so a `History` keeps what the servers have forgotten."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import combinations

@@ -1,11 +1,9 @@
 """Breadth-first search through the states of a cluster. It finds a shortest run that goes wrong."""
 
-from __future__ import annotations
-
 import gc
 from collections import deque
-from collections.abc import Hashable, Iterable
-from typing import Callable, NamedTuple, Optional
+from collections.abc import Callable, Hashable, Iterable
+from typing import NamedTuple
 
 from raft_threads.learn.explore.bounds import Bounds
 from raft_threads.learn.explore.model import FAILURES, Cluster, Model, Step, new_servers
@@ -28,7 +26,7 @@ class Run(NamedTuple):
     first: Cluster
     steps: list[tuple[Step, Cluster]]
     error: BaseException
-    calm_steps: Optional[list[tuple[Step, Cluster]]] = None
+    calm_steps: list[tuple[Step, Cluster]] | None = None
 
 
 class TooManyStates(Exception):
@@ -57,7 +55,7 @@ class Search:
         # Whether an entry is committed in any state so far. Election Safety can be violated even if none is.
         self.has_committed = False
 
-    def within_each(self, all_bounds: Iterable[Bounds]) -> Optional[Run]:
+    def within_each(self, all_bounds: Iterable[Bounds]) -> Run | None:
         """Return the first run that goes wrong, or None. Raises TooManyStates, and NoVerdict."""
         outside_state = OutsideState()
         for bounds in all_bounds:
@@ -71,7 +69,7 @@ class Search:
         self.is_complete = True
         return None
 
-    def _within(self, model: Model) -> Optional[Run]:
+    def _within(self, model: Model) -> Run | None:
         bounds, calm_runs = model.bounds, CalmRuns(model)
         first = model.cluster_of(new_servers(bounds))
         came_from: dict[Cluster, tuple[Cluster, Step]] = {}

@@ -4,11 +4,9 @@ Each method is what a thread of a real server does around a rule. All of it goes
 `State.unsaved` leaves out the vote, a restart forgets the vote.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
-from typing import Any, NamedTuple, Optional
+from typing import Any, NamedTuple
 
 from raft_threads import election, replication
 from raft_threads.configuration import Configuration
@@ -46,7 +44,7 @@ class Server:
     """A server: the state of Fig. 2, what its disk stores, and what it has applied since it started."""
 
     # What has gone wrong in the server's last step. The run ends there.
-    error: Optional[BaseException] = None
+    error: BaseException | None = None
 
     def __init__(self, name: str, bounds: Bounds) -> None:
         members = bounds.names[: bounds.servers - bounds.spares]
@@ -107,7 +105,7 @@ class Server:
 
     # An RPC, in three parts
 
-    def call(self, peer: str, max_entries: int) -> Optional[Rpc]:
+    def call(self, peer: str, max_entries: int) -> Rpc | None:
         """Return a request for `peer`, if there is one to send."""
         request: Any
         if election.awaits_vote_of(self.state, peer):

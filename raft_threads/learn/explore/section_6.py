@@ -1,11 +1,9 @@
 """What §6 adds to a server: an operator changes the members, and new servers catch up."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from itertools import combinations
-from typing import Any, Optional
+from typing import Any
 
 from raft_threads import membership
 from raft_threads.configuration import Member
@@ -43,7 +41,7 @@ class Server(section_5.Server):
         if membership.may_start_election(self.state):
             super().time_out()
 
-    def call(self, peer: str, max_entries: int) -> Optional[Rpc]:
+    def call(self, peer: str, max_entries: int) -> Rpc | None:
         """Call only the members, and the servers that are catching up."""
         return super().call(peer, max_entries) if peer in self.state.peers else None
 

@@ -1,9 +1,7 @@
 """What §7 adds to a server: it takes snapshots, and sends one, in a single chunk, to a follower that is behind."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
-from typing import Any, NamedTuple, Optional
+from typing import Any, NamedTuple
 
 from raft_threads import compaction
 from raft_threads.learn.checks.properties import SNAPSHOTS, InvariantViolation
@@ -45,7 +43,7 @@ class Server(section_6.Server):
                 raise InvariantViolation(SNAPSHOTS, text)
             compaction.discard_what_it_replaces(self.state, self.snapshot.metadata)
 
-    def call(self, peer: str, max_entries: int) -> Optional[Rpc]:
+    def call(self, peer: str, max_entries: int) -> Rpc | None:
         """Send the snapshot if `peer` needs an entry that we have discarded."""
         if peer in self.state.peers and compaction.needs_snapshot(self.state, peer):
             data: Any = self.snapshot  # a real server sends it as bytes

@@ -1,10 +1,8 @@
 """What §8 adds to a server: it answers reads. A read must see every write that was committed before it began."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import NamedTuple, Optional
+from typing import NamedTuple
 
 from raft_threads import reads, replication
 from raft_threads.learn.checks.properties import LINEARIZABILITY, InvariantViolation
@@ -23,7 +21,7 @@ class Read(NamedTuple):
 class Server(section_7.Server):
     """A server at which one read at a time may be waiting."""
 
-    read: Optional[Read] = None
+    read: Read | None = None
     reads_begun = 0
 
     def acts(self, last_write: int) -> Iterator[Act]:
@@ -37,7 +35,7 @@ class Server(section_7.Server):
         self.read = Read(reads.read_index(self.state), reads.begin_read(self.state), last_write)
         self.reads_begun += 1
 
-    def call(self, peer: str, max_entries: int) -> Optional[Rpc]:
+    def call(self, peer: str, max_entries: int) -> Rpc | None:
         """Remember the round of heartbeats in which a request leaves. It can't confirm a read that arrives later."""
         rpc = super().call(peer, max_entries)
         return rpc and replace(rpc, read_round=self.state.reads.newest if self.leads else 0)

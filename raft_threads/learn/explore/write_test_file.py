@@ -1,11 +1,9 @@
 """A run as a pytest test: a straight list of calls on fresh servers, to step through in a debugger."""
 
-from __future__ import annotations
-
 import json
 import textwrap
-from collections.abc import Iterator
-from typing import Any, Callable, Optional
+from collections.abc import Callable, Iterator
+from typing import Any
 
 from raft_threads.learn.explore.bounds import Bounds
 from raft_threads.learn.explore.model import FAILURES, Fate, Step
@@ -51,7 +49,7 @@ def without_the_rule():
 _KIND_OF_CLUSTER = ("servers", "spares", "changes", "snapshots", "reads", "slow_disk", "slow_apply")
 
 
-def source_of_test(run: Run, calls: Calls, without: Optional[str] = None) -> str:
+def source_of_test(run: Run, calls: Calls, without: str | None = None) -> str:
     """Return a test that replays `run`, `without` a rule if one is named. Raises NoVerdict if it does not replay."""
     body = next((body for body in _bodies(run) if _ends_in(run.error, body, calls)), None)
     if body is None:

@@ -1,10 +1,8 @@
 """What the figures share: their record, and the picture of all logs. `SimulatedCluster` has their steps."""
 
-from __future__ import annotations
-
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager
-from typing import Any, Callable, NamedTuple
+from typing import Any, NamedTuple
 
 from raft_threads import election
 from raft_threads.learn.diagrams.log_drawing import LEGEND, draw_rows, rows_of

@@ -1,7 +1,5 @@
 """Fig. 1: replicated state machines, and how a command gets to all of them (§2)."""
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from raft_threads import replication, state_machine

@@ -1,7 +1,5 @@
 """Fig. 10: switching directly from one configuration to another is unsafe (§6); with C_old,new it is safe."""
 
-from __future__ import annotations
-
 from raft_threads import election, membership
 from raft_threads.learn.figures.figure import FIVE, Figure, finish_the_instant, new_cluster
 from raft_threads.learn.figures.timeline import configurations, draw_timeline, legend_of

@@ -1,9 +1,7 @@
 """Fig. 11: the timeline of a configuration change, drawn from when its entries were created and committed (§6)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
-from typing import NamedTuple, Optional
+from typing import NamedTuple
 
 from raft_threads import election, membership
 from raft_threads.configuration import parse_configuration
@@ -35,7 +33,7 @@ CREATED, LATEST_COMMITTED, CAN_DECIDE = "- ", "=", "#"
 class Deciders:
     """An observer that notes after each event whether the servers of C_old, or of C_new, could decide alone."""
 
-    kinds: Optional[EventKinds] = frozenset(
+    kinds: EventKinds | None = frozenset(
         {BecameLeader, CommitAdvanced, ConfigurationChanged, EntriesAppended, SteppedDown}
     )
     cluster: SimulatedCluster
@@ -148,7 +146,7 @@ class Created(NamedTuple):
     name: str
     entry: int
     when: float
-    committed: Optional[float]
+    committed: float | None
 
 
 def created_by_s1(cluster: SimulatedCluster) -> list[Created]:

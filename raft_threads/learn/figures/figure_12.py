@@ -1,7 +1,5 @@
 """Fig. 12: a server replaces the committed entries in its log with a snapshot (§7)."""
 
-from __future__ import annotations
-
 import io
 
 from raft_threads import compaction, state_machine

@@ -1,7 +1,5 @@
 """Fig. 13: InstallSnapshot, with the arguments as they were sent, and what receivers do with it (§7)."""
 
-from __future__ import annotations
-
 from raft_threads import compaction, election, state_machine
 from raft_threads.learn.figures.figure import Figure, draw_with_state_machine, finish_the_instant, new_cluster
 from raft_threads.learn.rules.story_player import Player, Stop

@@ -1,9 +1,7 @@
 """Fig. 4: server states, and the transitions between them as they happen (§5.1)."""
 
-from __future__ import annotations
-
 from collections import Counter
-from typing import NamedTuple, Optional
+from typing import NamedTuple
 
 from raft_threads import election, replication
 from raft_threads.learn.figures.figure import Figure, finish_the_instant
@@ -49,7 +47,7 @@ class Transition(NamedTuple):
 
     when: float
     server: str
-    arrow: tuple[Optional[Role], Role]
+    arrow: tuple[Role | None, Role]
     term: int
 
 

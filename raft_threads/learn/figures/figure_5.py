@@ -1,7 +1,5 @@
 """Fig. 5: time is divided into terms, and each begins with an election (§5.1, §5.2)."""
 
-from __future__ import annotations
-
 from itertools import chain
 
 from raft_threads import election

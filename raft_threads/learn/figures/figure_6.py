@@ -1,7 +1,5 @@
 """Fig. 6: logs of entries with terms, indexes and commands, and how far they are committed (§5.3)."""
 
-from __future__ import annotations
-
 from raft_threads import replication
 from raft_threads.learn.figures.figure import FIVE, NO_OP_LEFT_OUT, Figure, draw_logs, new_cluster, without_the_no_op
 from raft_threads.learn.rules.story_player import Player, Stop

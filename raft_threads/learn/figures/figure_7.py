@@ -3,8 +3,6 @@
 The paper says how the log of (f) may have come about. The other five can come about as well; this is one way.
 """
 
-from __future__ import annotations
-
 from raft_threads import election, replication
 from raft_threads.learn.figures.figure import (
     NO_OP_LEFT_OUT,

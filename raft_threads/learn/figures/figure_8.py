@@ -3,8 +3,6 @@
 Each `play_...` plays one picture. tests/cluster/test_figure_8_on_servers.py steps through them in a debugger, too.
 """
 
-from __future__ import annotations
-
 import random
 
 from raft_threads import election, replication

@@ -1,7 +1,5 @@
 """Fig. 9: a server that accepted a committed entry is also asked in every later election (§5.4.3)."""
 
-from __future__ import annotations
-
 from raft_threads import election, replication
 from raft_threads.learn.figures.figure import FIVE, Figure, draw_logs, finish_the_instant, new_cluster
 from raft_threads.learn.rules.story_player import Player, Stop

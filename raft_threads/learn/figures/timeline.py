@@ -1,7 +1,5 @@
 """Lines along which time runs, as in Fig. 5, 10 and 11: what each server was, or what held, from when to when."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 

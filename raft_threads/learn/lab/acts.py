@@ -1,11 +1,9 @@
 """What a reader can do to a cluster: each act is a name and arguments, and never waits (§5.5, §6, §7, §8)."""
 
-from __future__ import annotations
-
 import json
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
-from typing import Any, Callable, Protocol
+from typing import Any, Protocol
 
 from raft_threads import state_machine
 from raft_threads.learn.checks.properties import PERSISTENCE

@@ -4,12 +4,10 @@ Its words were written for the run with that rule, and we can't know which of th
 as words about that run. All that is said of the run on screen comes from comparing the two runs.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from itertools import zip_longest
-from typing import Any, Optional
+from typing import Any
 
 from raft_threads.learn.lab.moments import Moment, servers_after
 from raft_threads.server.events.sentences import listed
@@ -117,5 +115,5 @@ def _events(told: Sequence[Moment]) -> list[str]:
     return [f"{moment.get('s', '')} {moment['what']}".lstrip() for moment in told if "what" in moment]
 
 
-def _quoted(event: Optional[str]) -> str:
+def _quoted(event: str | None) -> str:
     return f"“{event}”" if event else "no event"

@@ -1,7 +1,5 @@
 """`run_demo.py lab`: a live cluster in the browser."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import sys

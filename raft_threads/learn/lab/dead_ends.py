@@ -4,8 +4,6 @@ Our exceptions were written for programmers, and for servers that have all rules
 wrong here. The reader is told what we saw instead: which server failed, and what it was doing.
 """
 
-from __future__ import annotations
-
 import traceback
 from collections.abc import Collection
 from typing import NamedTuple

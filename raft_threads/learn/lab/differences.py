@@ -1,7 +1,5 @@
 """The code of a rule that is left out, as a difference: what servers no longer run, and what they run instead."""
 
-from __future__ import annotations
-
 import ast
 from difflib import SequenceMatcher
 

@@ -5,8 +5,6 @@ these links were made, the heartbeat thread also asked for votes while the peer 
 useless reply delayed the next request even if a new term had begun.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

@@ -1,7 +1,5 @@
 """Puts data into a web page so that it stays data, whatever text it contains."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Answers the page: plays its run up to the moment that it asks for. Works in the main thread, where pdb is."""
 
-from __future__ import annotations
-
 import builtins
 import queue
 import sys
@@ -9,7 +7,7 @@ import time
 import traceback
 from bdb import BdbQuit
 from collections.abc import Sequence
-from typing import Any, Optional
+from typing import Any
 
 from raft_threads.cli.hints import runs_learners_code
 from raft_threads.learn.lab.moments import Moment
@@ -40,7 +38,7 @@ class Engine:
         self._trace = trace
         # Ctrl-C in `get` could leave the lock of a Queue in a wrong state.
         self._questions: queue.SimpleQueue[tuple[Any, queue.Queue[Any]]] = queue.SimpleQueue()
-        self._run: Optional[Run] = None
+        self._run: Run | None = None
         self._window, self._asked_at = "", 0.0
 
     def ask(self, question: Any) -> Any:
@@ -91,7 +89,7 @@ class Engine:
         to: int,
         known: int,
         window: str = "",
-        stop: Optional[str] = None,
+        stop: str | None = None,
         take: bool = False,
         anew: bool = False,
         far: bool = False,
@@ -142,7 +140,7 @@ def _leads_to(run: Run, acts: list[list[Any]]) -> bool:
     return run.acts == done and (not to_do or to_do[0][0] >= run.now)
 
 
-def _play_on(run: Run, acts: list[list[Any]], to: int, stop: Optional[str], deadline: float) -> None:
+def _play_on(run: Run, acts: list[list[Any]], to: int, stop: str | None, deadline: float) -> None:
     """Do the `acts` that are still to do, each at its time. Then play up to the time `to`, or to the next `stop`.
 
     At the `deadline`, which is on the real clock, leave the rest to the next question.

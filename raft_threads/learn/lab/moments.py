@@ -5,11 +5,9 @@ A moment has the time `t` in whole microseconds. The other fields say what the p
 the moment's words. Live clusters, figures and traces give the same moments.
 """
 
-from __future__ import annotations
-
 import math
-from collections.abc import Mapping, Sequence
-from typing import Any, Callable, Optional
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any
 
 from raft_threads.configuration import Configuration
 from raft_threads.learn.diagrams.run import parts_left
@@ -67,7 +65,7 @@ class Moments:
         elif servers:
             self.tell(servers=list(servers), about_logs=self.is_about_logs)
 
-    def tell(self, words: Optional[Words] = None, **details: Any) -> None:
+    def tell(self, words: Words | None = None, **details: Any) -> None:
         """Add a moment."""
         self.told.append({"t": self._now(), **details, **({} if words is None else words._asdict())})
         self.after_each()
@@ -196,7 +194,7 @@ class Moments:
             values["included"] = shown(included.items)
         return values
 
-    def _words(self, event: events.Event, remarks: Sequence[str]) -> Optional[Words]:
+    def _words(self, event: events.Event, remarks: Sequence[str]) -> Words | None:
         """Return the words for `event`. A new leader's words point out an old one that still leads."""
         words = words_for(event, self._requests.get(event.server), remarks)
         if words and not isinstance(event, events.VoteDenied):  # a denial names the rule that did apply

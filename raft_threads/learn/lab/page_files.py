@@ -1,7 +1,5 @@
 """The page's files, and all of them in one: a recording that any browser plays, without Python (docs/lab.md)."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any

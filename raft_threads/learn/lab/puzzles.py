@@ -1,7 +1,5 @@
 """Rules to break by hand: the lab leaves one out, and the reader is the network until a property is lost (Fig. 3)."""
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 

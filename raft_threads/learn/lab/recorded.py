@@ -3,8 +3,6 @@
 Or of what any other Raft has printed (docs/your-own-raft.md). Such a run ends where the judge finds the first mistake.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from contextlib import suppress

@@ -1,12 +1,10 @@
 """The lab's player of stories: it tells the page what a figure, a scenario or the schedule of a rule says."""
 
-from __future__ import annotations
-
 import io
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, nullcontext
 from functools import partial
-from typing import Any, Callable, Optional
+from typing import Any
 
 from raft_threads.learn.demo.virtual_time import StillShow, StillStage
 from raft_threads.learn.figures import FIGURES
@@ -34,7 +32,7 @@ class PageStage(StillStage):
         moments: Moments,
         settings: Settings,
         watch: Callable[[SimulatedCluster], Watcher],
-        captions: Optional[Captions],
+        captions: Captions | None,
     ) -> None:
         """Prepare to play what `settings` name. `watch` gets each cluster before it starts.
 
@@ -46,10 +44,10 @@ class PageStage(StillStage):
         self._watch = watch
         self._captions = captions
         self._remarks = 0
-        self._watcher: Optional[Watcher] = None
+        self._watcher: Watcher | None = None
         # The first heading comes before the cluster, and the page can't show a time without one.
-        self._heading: Optional[tuple[str, str]] = None
-        self._notes: Optional[Mapping[str, str]] = None
+        self._heading: tuple[str, str] | None = None
+        self._notes: Mapping[str, str] | None = None
         self._is_taken_over = False
 
     def play(self, cleanup: ExitStack) -> None:
@@ -116,7 +114,7 @@ class PageStage(StillStage):
         if self._is_taken_over:
             raise TakenOver
 
-    def _tell(self, words: Optional[Words] = None, **details: Any) -> None:
+    def _tell(self, words: Words | None = None, **details: Any) -> None:
         """Tell what the story says. It may act next without a wait, so end it here if the cluster is the reader's."""
         self._end_if_taken_over()
         self._moments.tell(words, **details)

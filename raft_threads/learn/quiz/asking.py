@@ -1,11 +1,9 @@
 """Asks on a terminal or a pipe, says whether an answer is right and why, and keeps the score."""
 
-from __future__ import annotations
-
 import random
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
-from typing import Callable, NamedTuple, Optional, TextIO
+from typing import NamedTuple, TextIO
 
 from raft_threads.cli.paragraphs import MARGIN, continued, wrapped
 from raft_threads.learn.quiz.question import Block, Choice, Question
@@ -134,7 +132,7 @@ class Quiz:
             self._say(f"{MARGIN}  {rule.id} ({rule.read}), {place.path}:{place.line}")
         return verdict
 
-    def _answer_to(self, question: Question) -> Optional[str]:
+    def _answer_to(self, question: Question) -> str | None:
         """Return the answer, None if the player doesn't know it; ask again until it can be understood."""
         while True:
             text = self._read(f"Your answer ({question.answers.hint}):")

@@ -1,7 +1,5 @@
 """`run_demo.py quiz`: questions on the paper, each worked out by running the rules (§9.1)."""
 
-from __future__ import annotations
-
 import argparse
 import random
 import sys

@@ -1,7 +1,5 @@
 """Questions on how far a leader commits (§5.3, §5.4.2; Fig. 8)."""
 
-from __future__ import annotations
-
 import random
 from copy import deepcopy
 

@@ -1,7 +1,5 @@
 """Questions on votes and elections (§5.2, §5.4.1)."""
 
-from __future__ import annotations
-
 import random
 from copy import deepcopy
 

@@ -1,10 +1,8 @@
 """Questions on what a follower does with an AppendEntries (Fig. 2, "Receiver implementation"; §5.3)."""
 
-from __future__ import annotations
-
 import random
 from copy import deepcopy
-from typing import NamedTuple, Optional
+from typing import NamedTuple
 
 from raft_threads import election, replication
 from raft_threads.learn.diagrams.log_drawing import LEGEND
@@ -82,12 +80,12 @@ def deciding_rule(follower: State, request: AppendEntries) -> str:
     return ACCEPTED if matches else REFUSED
 
 
-def outcome_of(follower: State, request: AppendEntries) -> Optional[Outcome]:
+def outcome_of(follower: State, request: AppendEntries) -> Outcome | None:
     """Return what a follower does with a message; None if it cannot continue, which may happen without a rule."""
     state = deepcopy(follower)
     try:
         reply = replication.handle_append_entries(state, request)
-    except (ValueError, IndexError, KeyError, AssertionError):
+    except ValueError, IndexError, KeyError, AssertionError:
         return None
     return Outcome(reply.success, terms_of(state.log), state.commit_index)
 
@@ -96,7 +94,7 @@ def wrong_outcomes(follower: State, request: AppendEntries) -> dict[Outcome, str
     """Return what followers without one of the rules do, each with the mistake."""
     right = outcome_of(follower, request)
     assert right is not None
-    wrong: dict[Optional[Outcome], str] = {}
+    wrong: dict[Outcome | None, str] = {}
     for rule in map(RULES.__getitem__, RECEIVER):
         with rule.left_out():
             wrong.setdefault(outcome_of(follower, request), f"comes from this mistake in {rule.id}: {rule.does}")

@@ -5,14 +5,12 @@ command that a leader appends, or entries that a follower accepts. The rules wor
 elections and crashes lead to no other logs, so they are left out.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 from contextlib import nullcontext
-from functools import lru_cache
+from functools import cache
 from itertools import combinations, combinations_with_replacement, permutations, product
-from typing import NamedTuple, Optional
+from typing import NamedTuple
 
 from raft_threads import election, replication
 from raft_threads.learn.diagrams.log_drawing import Row, draw_rows
@@ -69,15 +67,15 @@ def seen(state: State) -> Server:
     return Server(state.current_term, state.role is Role.LEADER, terms_of(state.log))
 
 
-@lru_cache(maxsize=None)
-def elect(candidate: Server, voter: Server, term: int) -> Optional[tuple[Server, Server]]:
+@cache
+def elect(candidate: Server, voter: Server, term: int) -> tuple[Server, Server] | None:
     """Return both servers after the candidate has won the election of `term` with this vote; None if it does not."""
     state, voting = state_of(candidate._replace(current_term=term - 1, leads=False), "S1"), state_of(voter, "S2")
     hold_election(state, [voting])
     return (seen(state), seen(voting)) if state.role is Role.LEADER else None
 
 
-@lru_cache(maxsize=None)
+@cache
 def append(leader: Server) -> Server:
     """Return a leader after it has appended a command."""
     state = state_of(leader, "S1")
@@ -85,8 +83,8 @@ def append(leader: Server) -> Server:
     return seen(state)
 
 
-@lru_cache(maxsize=None)
-def send(leader: Server, follower: Server, first: int, last: int) -> Optional[Server]:
+@cache
+def send(leader: Server, follower: Server, first: int, last: int) -> Server | None:
     """Return a follower after it has accepted the entries `first` to `last`; None if it refuses them."""
     leading, following = state_of(leader, "S1"), state_of(follower, "S2")
     leading.next_index["S2"] = first
@@ -118,7 +116,7 @@ def in_order(logs: Logs) -> Logs:
     return tuple(sorted(logs))
 
 
-@lru_cache(maxsize=None)
+@cache
 def possible(without: str = "") -> dict[Logs, Way]:
     """Return a shortest way to all logs that can occur, in sorted order; perhaps `without` a rule."""
     start = Way((Server(0, False, ()),) * 3, ())
@@ -141,7 +139,7 @@ def possible(without: str = "") -> dict[Logs, Way]:
     return logs
 
 
-@lru_cache(maxsize=None)
+@cache
 def impossible() -> list[Logs]:
     """Return all other logs; only a few of them have terms that decrease, which is easy to see."""
     all_logs = [log for length in range(4) for log in product(range(1, MOST_TERMS + 1), repeat=length)]
@@ -200,7 +198,7 @@ def decreases(log: Terms) -> bool:
     return list(log) != sorted(log)
 
 
-def clash_of(one: tuple[str, Terms], other: tuple[str, Terms]) -> Optional[tuple[str, str]]:
+def clash_of(one: tuple[str, Terms], other: tuple[str, Terms]) -> tuple[str, str] | None:
     """Return why two servers cannot have these logs, and the rule: the entries before a term must be the same."""
     (first, log), (second, another) = one, other
     for term in sorted(set(log) & set(another)):

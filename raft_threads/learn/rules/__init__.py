@@ -4,8 +4,6 @@ It may import the folders of `learn` up to `bench`. Read `rule.py` first, then a
 rule's record follows the schedule that shows the damage, and decorates the function that leaves the rule out.
 """
 
-from __future__ import annotations
-
 import difflib
 from collections.abc import Sequence
 

@@ -1,13 +1,11 @@
 """`run_demo.py break F2.Leaders.4`: a cluster without a rule, up to the step at which something is lost."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import sys
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Optional
+from typing import TYPE_CHECKING
 
 from raft_threads.cli.docstrings import docstring_of
 from raft_threads.cli.hints import hint
@@ -85,7 +83,7 @@ def announcement(rule: Rule) -> list[str]:
     return lines
 
 
-def perform(rule: Rule, schedule: Schedule, diagram: Optional[Path], whole: bool) -> int:
+def perform(rule: Rule, schedule: Schedule, diagram: Path | None, whole: bool) -> int:
     """Play the schedule without the rule, and with it; return 0 if only the first run loses something."""
     from raft_threads.learn.rules.play_schedule import first_loss, play, run  # a list of rules needs no simulator
 

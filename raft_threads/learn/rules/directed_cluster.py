@@ -1,9 +1,8 @@
 """The cluster that schedules direct: what they do beside the commands of `SimulatedCluster`, and what they check."""
 
-from __future__ import annotations
-
+from collections.abc import Callable
 from contextlib import suppress
-from typing import Any, Callable, Optional
+from typing import Any
 
 from raft_threads.learn.checks.properties import LINEARIZABILITY, LIVENESS, InvariantViolation
 from raft_threads.learn.clusters.leader_search import leadership_of
@@ -37,7 +36,7 @@ class DirectedCluster(SimulatedCluster):
         self.reach(*self.bootstrap.servers, last_index=1)
         self.reach(leader, last_applied=1)
 
-    def run_until(self, holds: Callable[[], Any], what: str, timeout: Optional[float] = None) -> None:
+    def run_until(self, holds: Callable[[], Any], what: str, timeout: float | None = None) -> None:
         """Let the cluster run until `holds()`, for PATIENCE at most. A TimeoutError means that liveness is lost."""
         seconds = PATIENCE if timeout is None else min(timeout, PATIENCE)
         try:
@@ -57,7 +56,7 @@ class DirectedCluster(SimulatedCluster):
 
     # Messages
 
-    def hold(self, sender: str, *receivers: str, kind: type[object] = object, entry: Optional[int] = None) -> None:
+    def hold(self, sender: str, *receivers: str, kind: type[object] = object, entry: int | None = None) -> None:
         """Hold messages from `sender`: all, those of one kind, or those that carry the entry at this index."""
         for receiver in receivers:
             self.network.hold(
@@ -91,7 +90,7 @@ class DirectedCluster(SimulatedCluster):
             self.run_until(lambda: self.state(leader).current_term > term, "there is a newer term", timeout=seconds)
             raise InvariantViolation(LIVENESS, f"{leader} is deposed, although {why}")
 
-    def must_read(self, value: Optional[str], expected: str = "1", known: str = "x was set to 1") -> None:
+    def must_read(self, value: str | None, expected: str = "1", known: str = "x was set to 1") -> None:
         """Raise InvariantViolation, for linearizability, unless a client has read `expected` from x."""
         if value != expected:
             read = "nothing" if value is None else value

@@ -1,7 +1,5 @@
 """`run_demo.py figure-2`: the paper's summary of Raft, with the code for each rule."""
 
-from __future__ import annotations
-
 import argparse
 from itertools import groupby
 

@@ -1,7 +1,5 @@
 """The up arrow and Tab at pdb's prompt: the history outlasts `back`, and Tab knows `cluster` in every function."""
 
-from __future__ import annotations
-
 import builtins
 import json
 import os

@@ -1,9 +1,7 @@
 """What our functions do, and a learner's need not: a stub calls it optional, and a test shows if theirs does it."""
 
-from __future__ import annotations
-
-from collections.abc import Collection, Sequence
-from typing import Callable, NamedTuple
+from collections.abc import Callable, Collection, Sequence
+from typing import NamedTuple
 
 from raft_threads.learn.rules import Rule, are_of_figure_2, rules_asked_with
 

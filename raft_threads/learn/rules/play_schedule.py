@@ -1,12 +1,9 @@
 """Plays a schedule: with all rules, without one, or with the functions that a learner has written."""
 
-from __future__ import annotations
-
 from bdb import BdbQuit
 from collections.abc import Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass
-from typing import Optional
 
 from raft_threads.learn.checks.figure_3 import FigureThree
 from raft_threads.learn.checks.properties import LIVENESS, InvariantViolation
@@ -29,8 +26,8 @@ class Outcome:
     cluster: DirectedCluster
     recorded: Trace
     ending: str = ""
-    error: Optional[Exception] = None
-    lost: Optional[InvariantViolation] = None
+    error: Exception | None = None
+    lost: InvariantViolation | None = None
 
 
 def play(
@@ -38,7 +35,7 @@ def play(
     seed: int = 0,
     checks: bool = True,
     observers: Sequence[Observer] = (),
-    player: Optional[Player] = None,
+    player: Player | None = None,
     to_the_end: bool = False,
 ) -> Outcome:
     """Play `schedule` until it loses a property, or `to_the_end`. With `checks`, end when a step breaks a rule."""
@@ -61,7 +58,7 @@ def play(
     return outcome
 
 
-def run(schedule: Schedule, without: Optional[Rule] = None, seed: int = 0) -> Outcome:
+def run(schedule: Schedule, without: Rule | None = None, seed: int = 0) -> Outcome:
     """Play `schedule` `without` a rule, or with all rules and all checks. Raises any error that is not a loss."""
     with nullcontext() if without is None else without.left_out():
         outcome = play(schedule, seed, checks=without is None)
@@ -70,7 +67,7 @@ def run(schedule: Schedule, without: Optional[Rule] = None, seed: int = 0) -> Ou
     return outcome
 
 
-def loss_in(error: Exception) -> Optional[InvariantViolation]:
+def loss_in(error: Exception) -> InvariantViolation | None:
     """Return which property a run has lost that ends with `error`; None if this is another kind of error."""
     if isinstance(error, InvariantViolation):
         return error

@@ -3,8 +3,6 @@
 A reader of our function sees these things in its body, so they would only make its docstring longer.
 """
 
-from __future__ import annotations
-
 _OWN_DISK = "The leader counts itself only for what its own disk stores: state.match_index[state.id] (Diss. §10.2.1)."
 
 REQUIRED_PARTS: dict[str, list[str]] = {

@@ -1,9 +1,6 @@
 """`run_demo.py rule F2.Leaders.4`: a rule of the paper, why it is there, its code, and its tests."""
 
-from __future__ import annotations
-
 import argparse
-from typing import Union
 
 from raft_threads.cli.hints import hint, page, prog
 from raft_threads.cli.paragraphs import MARGIN, indented, wrapped
@@ -20,7 +17,7 @@ def main(argv: list[str]) -> int:
     return 0
 
 
-def one_rule(command: str, description: str, argv: list[str]) -> Union[Rule, ThreadRule, None]:
+def one_rule(command: str, description: str, argv: list[str]) -> Rule | ThreadRule | None:
     """Return the rule that the arguments of `command` name. If they mean several, list them, and return None."""
     parser = build_parser(command, description)
     rules, of_threads = chosen_rules_of_both_kinds(parser, parser.parse_args(argv))

@@ -3,12 +3,10 @@
 The story decides what happens. Its player decides how that is shown: in a terminal, in the lab, or not at all.
 """
 
-from __future__ import annotations
-
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, nullcontext
 from pathlib import Path
-from typing import Any, Callable, NamedTuple
+from typing import Any, NamedTuple
 
 from raft_threads.learn.rules.find_code_and_tests import file_of, first_line_of_body
 from raft_threads.learn.simulation.cluster import SimulatedCluster

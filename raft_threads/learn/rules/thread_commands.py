@@ -1,13 +1,11 @@
 """`rule`, `break` and `step` for the rules of threads."""
 
-from __future__ import annotations
-
 import difflib
 import os
 import sys
 import textwrap
 from pathlib import Path
-from typing import TYPE_CHECKING, Optional
+from typing import TYPE_CHECKING
 
 from raft_threads.cli.hints import NEEDS_CHECKOUT, hint, is_project, page, prog
 from raft_threads.cli.paragraphs import MARGIN, indented, wrapped
@@ -69,7 +67,7 @@ def run_without(rule: ThreadRule) -> tuple[int, Report]:
     return seed, report
 
 
-def show_break(rule: ThreadRule, diagram: Optional[Path]) -> int:
+def show_break(rule: ThreadRule, diagram: Path | None) -> int:
     """Print the edit, its picture, and the same seed without it. Return 0 if only the edited server goes wrong."""
     from raft_threads.learn.simulation.one_file.command import report_on
     from raft_threads.learn.simulation.one_file.imports import Program

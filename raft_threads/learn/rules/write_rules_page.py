@@ -1,7 +1,5 @@
 """Makes docs/rules.md of the rule book: `python -m raft_threads.learn.rules.write_rules_page > docs/rules.md`."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from itertools import groupby

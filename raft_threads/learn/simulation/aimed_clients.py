@@ -4,14 +4,12 @@ The client library would go to the leader. But a variant of Raft may answer else
 from a server that the library has just given up on.
 """
 
-from __future__ import annotations
-
 import math
 import random
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from functools import partial
 from itertools import count
-from typing import Any, Callable, Optional, Union
+from typing import Any
 
 from raft_threads import state_machine
 from raft_threads.learn.simulation.client_history import ClientHistory
@@ -44,7 +42,7 @@ EARLY_READS = 4
 class AimedClients:
     """Writes on demand. As an observer, it reads whenever a server may know less than a client does."""
 
-    kinds: Optional[EventKinds] = None
+    kinds: EventKinds | None = None
 
     def __init__(self, cluster: SimulatedCluster, history: ClientHistory, dice: random.Random) -> None:
         self._cluster = cluster
@@ -130,7 +128,7 @@ class AimedClients:
 
         return self._cluster.scheduler.spawn(name, main)
 
-    def _ask(self, server: str, request: Union[Command, Query], f: str, value: Optional[str], name: str) -> bool:
+    def _ask(self, server: str, request: Command | Query, f: str, value: str | None, name: str) -> bool:
         """Send `request` once, and record the outcome. Return whether it has a result."""
 
         def execute() -> Any:

@@ -4,10 +4,8 @@
 for something that can no longer happen. The checks rest on the server's events and State, not on its own bookkeeping.
 """
 
-from __future__ import annotations
-
+from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Callable, Optional
 
 from raft_threads import compaction
 from raft_threads.learn.simulation.scheduler import Scheduler, Task
@@ -38,14 +36,14 @@ class _Call:
     """A request that a server is working on, and what it has done for it that can't be taken back."""
 
     request: Message
-    entry: Optional[LogEntry] = None
+    entry: LogEntry | None = None
     effect: str = ""
 
 
 class Answers:
     """Watches the callers of one server. It is also an observer of that server."""
 
-    kinds: Optional[EventKinds] = None
+    kinds: EventKinds | None = None
 
     def __init__(self, server: str, scheduler: Scheduler, stream: EventStream) -> None:
         self._server = server
@@ -53,8 +51,8 @@ class Answers:
         self._stream = stream
         self._calls: dict[Task, _Call] = {}
         # The calls whose new servers are catching up (§6), and whose target is to take over (Diss. §3.10).
-        self._change: Optional[_Call] = None
-        self._transfer: Optional[_Call] = None
+        self._change: _Call | None = None
+        self._transfer: _Call | None = None
 
     def check_answer(self, request: Message, handle: Callable[[Message], Message]) -> Message:
         """Return `handle(request)`. End the run if that says "not executed" without being certain."""
@@ -74,7 +72,7 @@ class Answers:
                 self._scheduler.fail(FalseAnswer(f'{self._server} says "{answer.message}", but {doubt}'))
         return answer
 
-    def _doubt_about(self, entry: Optional[LogEntry]) -> str:
+    def _doubt_about(self, entry: LogEntry | None) -> str:
         """Return why `entry` may be executed; nothing if it can't be any more (Fig. 8).
 
         That is so if another entry is committed in its place, or one of a later term before it.
@@ -102,7 +100,7 @@ class Answers:
         else:
             self._observe_transfer(event, call)
 
-    def _observe_transfer(self, event: Event, call: Optional[_Call]) -> None:
+    def _observe_transfer(self, event: Event, call: _Call | None) -> None:
         if isinstance(event, events.TransferBegan):
             self._transfer = call
         elif self._transfer and isinstance(event, events.MessageSent) and isinstance(event.message, TimeoutNow):

@@ -3,9 +3,8 @@
 A history of real clients can't say where a wrong answer came from. The simulator can, so its report leads to a server.
 """
 
-from __future__ import annotations
-
-from typing import Any, Callable, Optional
+from collections.abc import Callable
+from typing import Any
 
 from raft_threads.learn.checks.histories import History, Operation, Process
 from raft_threads.learn.checks.kv_model import observes_only
@@ -28,7 +27,7 @@ class ClientHistory:
         self._cluster = cluster
         self._history = History()
         # By process and time of the invocation.
-        self._origins: dict[tuple[Process, Optional[float]], Origin] = {}
+        self._origins: dict[tuple[Process, float | None], Origin] = {}
 
     def record(self, f: str, key: str, value: Any, execute: Callable[[], Any]) -> bool:
         """Call `execute`, which returns the answer or raises OutcomeUnknown or NotExecuted, and record the outcome.
@@ -97,7 +96,7 @@ def describe_origin(origin: Origin) -> str:
     return f"{origin.server} ({after})" if before == after else f"{origin.server} ({after}; when asked: {before})"
 
 
-def _in_short(state: Optional[StateSummary]) -> str:
+def _in_short(state: StateSummary | None) -> str:
     return (
         "starting" if state is None else f"{state.role.value} in term {state.term}, last_applied {state.last_applied}"
     )

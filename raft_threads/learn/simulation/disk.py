@@ -4,8 +4,6 @@ The server's own `FileStorage` reads and writes them. A crash is a power failure
 may be the end of a write, or the new name of a file.
 """
 
-from __future__ import annotations
-
 import errno
 import io
 import itertools
@@ -14,7 +12,7 @@ import random
 from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import BinaryIO, Optional, Union
+from typing import BinaryIO
 
 from raft_threads.entry_format import BadLine
 from raft_threads.learn.simulation.durations import whole_nanoseconds
@@ -50,9 +48,9 @@ class SimulatedFile:
         self.contents = bytearray()
         self.on_disk = bytearray()
         # What was written since the last sync, and where. None stands for a truncation.
-        self.unsynced: list[tuple[int, Optional[bytes]]] = []
+        self.unsynced: list[tuple[int, bytes | None]] = []
 
-    def change(self, offset: int, data: Optional[bytes]) -> None:
+    def change(self, offset: int, data: bytes | None) -> None:
         """Write `data` at `offset`, or delete what comes after `offset`."""
         if data or offset < len(self.contents):
             _change(self.contents, offset, data)
@@ -64,7 +62,7 @@ class SimulatedFile:
             _change(self.on_disk, offset, data)
         self.unsynced.clear()
 
-    def crash(self, dice: random.Random, bytes_written: Optional[int] = None) -> None:
+    def crash(self, dice: random.Random, bytes_written: int | None = None) -> None:
         """Lose what was not synced: any part of each write may survive, and each truncation or not."""
         for offset, data in self.unsynced:
             if data is not None:
@@ -76,7 +74,7 @@ class SimulatedFile:
         self.unsynced.clear()
 
 
-def _change(contents: bytearray, offset: int, data: Optional[bytes]) -> None:
+def _change(contents: bytearray, offset: int, data: bytes | None) -> None:
     if data is None:
         del contents[offset:]
     elif data:
@@ -100,7 +98,7 @@ class SimulatedDisk:
         """Return the storage of a server that starts."""
         return FileStorage(SimulatedDirectory(self), "simulated", self.server)
 
-    def crash(self, bytes_written: Optional[int] = None) -> None:
+    def crash(self, bytes_written: int | None = None) -> None:
         """Lose unsynced data: any part of what was written, and any change of a name since the directory was synced.
 
         Of the entries that were being written, the first `bytes_written` bytes survive; None leaves that to chance.
@@ -121,11 +119,11 @@ class SimulatedDisk:
         return bytes(self.files_on_disk[name].on_disk) if name in self.files_on_disk else b""
 
     @property
-    def term_and_vote(self) -> tuple[int, Optional[str]]:
+    def term_and_vote(self) -> tuple[int, str | None]:
         """The saved current_term and voted_for."""
         return parse_term_and_vote(self.read("term_and_vote") or NEW_TERM_AND_VOTE)
 
-    def start(self) -> Optional[SnapshotMetadata]:
+    def start(self) -> SnapshotMetadata | None:
         """Return the metadata of the snapshot, None if there is none."""
         snapshot = self.read("snapshot")
         return read_metadata(io.BytesIO(snapshot).readline()) if snapshot else None
@@ -184,7 +182,7 @@ class SimulatedDirectory(Directory):
         self._open[descriptor] = self._find(name)
         return descriptor
 
-    def write_at(self, descriptor: int, data: Union[bytes, bytearray], offset: int) -> None:
+    def write_at(self, descriptor: int, data: bytes | bytearray, offset: int) -> None:
         if self._disk.behaviour.full and not self._is_starting():
             raise OSError(errno.ENOSPC, "the disk is full")
         self._open[descriptor].change(offset, bytes(data))

@@ -4,12 +4,9 @@ Any thread may become the driver while no other one is in a call of the simulati
 thread and used in another, as in a notebook or a pool.
 """
 
-from __future__ import annotations
-
 import sys
 import threading
 from types import FrameType
-from typing import Optional
 
 from raft_threads.learn.simulation.debuggers import stack_of
 
@@ -32,7 +29,7 @@ class Driver:
         self.this_thread = _ThisThread()
         self._lock = threading.Lock()  # guards the two below
         self._thread = threading.current_thread()
-        self._call: Optional[FrameType] = None
+        self._call: FrameType | None = None
 
     def admit(self) -> threading.Thread:
         """Make this thread the driver, and return it. Raises ForeignThread if another one is in a call."""
@@ -47,7 +44,7 @@ class Driver:
                 self._thread, self._call = me, [frame for frame in stack_of(sys._getframe()) if _is_ours(frame)][-1]
         return me
 
-    def _is_in_call(self, innermost: Optional[FrameType]) -> bool:
+    def _is_in_call(self, innermost: FrameType | None) -> bool:
         return any(frame is self._call for frame in stack_of(innermost))
 
 

@@ -1,7 +1,5 @@
 """Checks the times that a program gives to the simulated network and disks."""
 
-from __future__ import annotations
-
 
 def whole_nanoseconds(what: str, shortest: float, longest: float) -> tuple[int, int]:
     """Return the range from which the duration of `what` is drawn. Raises ValueError if there is none."""

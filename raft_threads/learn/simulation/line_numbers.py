@@ -4,10 +4,7 @@ In some versions of Python, such as 3.11, the jump at the end of a `for` that en
 (python/cpython#107901). A thread is often interrupted just there. We then take the first line of its function.
 """
 
-from __future__ import annotations
-
 from types import FrameType, TracebackType
-from typing import Optional
 
 
 def line_of(frame: FrameType) -> int:
@@ -15,7 +12,7 @@ def line_of(frame: FrameType) -> int:
     return frame.f_lineno or frame.f_code.co_firstlineno
 
 
-def fill_in_lines(error: Optional[BaseException]) -> None:
+def fill_in_lines(error: BaseException | None) -> None:
     """Give a line to each entry in the tracebacks of `error`, and of the errors that have led to it."""
     seen = set()
     while error is not None and id(error) not in seen:
@@ -24,7 +21,7 @@ def fill_in_lines(error: Optional[BaseException]) -> None:
         error = error.__cause__ or error.__context__
 
 
-def _fill_in(traceback: Optional[TracebackType]) -> None:
+def _fill_in(traceback: TracebackType | None) -> None:
     """Replace the entries without a line. The first entry stays: it is that of the code that has caught the error."""
     while traceback is not None and (entry := traceback.tb_next) is not None:
         if entry.tb_lineno in (None, -1):  # which of the two depends on the version

@@ -5,13 +5,11 @@ for as long as an election takes, a clock that advances although a thread could 
 at random steps (PCT: Burckhardt et al., ASPLOS 2010). Each finds other mistakes, so every seed draws its own.
 """
 
-from __future__ import annotations
-
 import math
 import random
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any, Optional
+from typing import Any
 
 MILLISECOND = 1_000_000
 # At most so many points until the scheduler checks that the threads make progress.
@@ -34,7 +32,7 @@ class Tendencies:
     slow_threads: float = 0.0
     slowness: float = 0.0
     # How often priorities change. None: no priorities, any ready thread may run.
-    priority_changes: Optional[int] = None
+    priority_changes: int | None = None
     name: str = "calm"
 
 

@@ -4,12 +4,11 @@ They behave like those of the standard library, also where that is awkward: the 
 released lock, and a notification may reach a waiter whose timeout has just elapsed.
 """
 
-from __future__ import annotations
-
 import math
 from collections import deque
+from collections.abc import Callable
 from functools import partial
-from typing import Any, Callable, Optional, Protocol
+from typing import Any, Protocol
 
 from raft_threads.learn.simulation.debuggers import a_debugger_is_evaluating, refuse_to_wait_at_a_prompt
 from raft_threads.learn.simulation.scheduler import SECOND, Deadlock, Group, Scheduler, Task
@@ -73,8 +72,8 @@ class Lock:
 
     def __init__(self, threading: SimulatedThreading, name: str) -> None:
         self.name = name
-        self.owner: Optional[Task] = None
-        self.watcher: Optional[Watcher] = None
+        self.owner: Task | None = None
+        self.watcher: Watcher | None = None
         self._scheduler = threading.scheduler
         self._clock = threading.clock
         self._number = self._scheduler.number()
@@ -131,7 +130,7 @@ class Lock:
 
     # Without a step at which other threads could interrupt, for `Condition.wait`
 
-    def take(self, deadline_ns: Optional[int] = None) -> bool:
+    def take(self, deadline_ns: int | None = None) -> bool:
         """Wait until the lock is free, and take it. Return False if the deadline passes first."""
         scheduler = self._scheduler
         me = scheduler.current
@@ -190,7 +189,7 @@ class Condition:
     def __exit__(self, *exception: object) -> None:
         self._lock.__exit__(*exception)
 
-    def wait(self, timeout: Optional[float] = None) -> bool:
+    def wait(self, timeout: float | None = None) -> bool:
         """Release the lock until a notification arrives, or `timeout` seconds pass. Return whether it arrived."""
         scheduler = self._scheduler
         refuse_to_wait_at_a_prompt(self.name)
@@ -232,7 +231,7 @@ class Thread:
         self._scheduler = threading.scheduler
         self._group = threading.group
         self._run = partial(target, *args)
-        self._task: Optional[Task] = None
+        self._task: Task | None = None
 
     def start(self) -> None:
         """Start the thread. Once only."""
@@ -259,7 +258,7 @@ class Thread:
 class SimulatedThreading:
     """Stands in for the module `threading`, as far as `Runtime` promises it. Reports name its locks and conditions."""
 
-    def __init__(self, scheduler: Scheduler, clock: Clock, owner: str, group: Optional[Group] = None) -> None:
+    def __init__(self, scheduler: Scheduler, clock: Clock, owner: str, group: Group | None = None) -> None:
         self.scheduler = scheduler
         self.clock = clock
         self.group = group
@@ -278,7 +277,7 @@ class SimulatedThreading:
         """Return a condition with `lock`."""
         return Condition(self, lock, self._name("condition"))
 
-    def Thread(self, target: Callable[..., Any], name: Optional[str] = None, args: Any = ()) -> Thread:
+    def Thread(self, target: Callable[..., Any], name: str | None = None, args: Any = ()) -> Thread:
         """Return a thread that is not started yet."""
         return Thread(self, target, name or self._name("thread"), args)
 

@@ -1,7 +1,5 @@
 """One simulated run: it plays a seed with faults and clients, and checks everything (Fig. 3, §8)."""
 
-from __future__ import annotations
-
 import random
 import time
 import traceback
@@ -10,7 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from itertools import takewhile
 from pathlib import Path
-from typing import Any, Optional
+from typing import Any
 
 import raft_threads
 from raft_threads.cli.hints import hint
@@ -70,7 +68,7 @@ class Plan:
         return hint("simulate", *options.split(), *["--properties-only"] * self.properties_only)
 
 
-def plan_of(seed: int, servers: int, seconds: Optional[float], profile: str, properties_only: bool) -> Plan:
+def plan_of(seed: int, servers: int, seconds: float | None, profile: str, properties_only: bool) -> Plan:
     """Return the plan for a command line, which may leave the profile to the seed, and the seconds to the profile."""
     if profile == ALL:
         profile = TURNS_OF_ALL[seed % len(TURNS_OF_ALL)]
@@ -92,13 +90,13 @@ class Result:
     real_seconds: float = 0.0
     counts: dict[str, int] = field(default_factory=dict)
     # The name of the lost property, and a report.
-    failure: Optional[str] = None
+    failure: str | None = None
     report: str = ""
     # Whether `properties_only` leaves out the check that has failed.
     is_departure: bool = False
 
 
-def run(plan: Plan, trace: Optional[Writable] = None) -> Result:
+def run(plan: Plan, trace: Writable | None = None) -> Result:
     """Run `plan` and check everything. Write all events to `trace`."""
     began = time.perf_counter()
     dice = random.Random(f"{plan.seed} profile")

@@ -1,7 +1,5 @@
 """Settings of the interpreter for a simulation: no garbage collection, one core, and no log."""
 
-from __future__ import annotations
-
 import gc
 import logging
 import os
@@ -54,7 +52,7 @@ def _best_core(available: list[int]) -> int:
     try:
         after_name = Path("/proc/thread-self/stat").read_bytes().rpartition(b")")[2]
         return int(after_name.split()[_CORE_IN_STATUS])
-    except (OSError, IndexError):  # a sandbox may hide it
+    except OSError, IndexError:  # a sandbox may hide it
         return available[os.getpid() % len(available)]
 
 

@@ -1,7 +1,5 @@
 """Runs many seeds on several cores, and prints progress, failures and a summary."""
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from collections.abc import Sequence

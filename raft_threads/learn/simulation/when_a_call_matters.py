@@ -7,10 +7,9 @@ The conditions look at the state themselves, and call no rule, because a student
 any rule.
 """
 
-from __future__ import annotations
-
+from collections.abc import Callable
 from types import FrameType
-from typing import Any, Callable
+from typing import Any
 
 from raft_threads.state import Role, State
 

@@ -1,7 +1,5 @@
 """What a rule's card says: the rule, its code to change, and what one may use to write it (Fig. 2, Fig. 13)."""
 
-from __future__ import annotations
-
 import ast
 import builtins
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The lab on the site: the page that `run_demo.py lab` shows, with Python in the browser in place of the server."""
 
-from __future__ import annotations
-
 import html
 import json
 from dataclasses import asdict

@@ -1,7 +1,5 @@
 """What the site adds to the project's texts: for each section a question, for some rules a title."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 

@@ -3,8 +3,6 @@
 `python3 -m http.server` asks the system for them. Some Windows machines call a script text/plain: then it doesn't run.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from functools import partial
 from http.server import SimpleHTTPRequestHandler

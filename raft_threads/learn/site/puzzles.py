@@ -3,8 +3,6 @@
 There are few moves, so all of them are recorded, and any browser plays them.
 """
 
-from __future__ import annotations
-
 import html
 import json
 from itertools import product

@@ -1,7 +1,5 @@
 """Joins the page's modules into one script: a page in a sandbox, or on a disk, can load no modules."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,13 +1,10 @@
 """The project's own files as pages: Markdown, code, pictures. A link leads to the page of the file that it names."""
 
-from __future__ import annotations
-
 import html
 import posixpath
 import re
 from collections.abc import Iterator
 from pathlib import Path, PurePosixPath
-from typing import Optional
 
 from markdown_it import MarkdownIt
 
@@ -20,7 +17,7 @@ PICTURES = (".webp", ".svg", ".png")
 FUNCTIONS = re.compile(r'(<a href="([^"]+\.py)">[^<]*</a>)((?:,?\s*<code>\w+</code>)+)')
 
 
-def file_of(path: str) -> Optional[Path]:
+def file_of(path: str) -> Path | None:
     """Return a file, or the first one of a folder, by its path in the project; None if it is not here.
 
     An installed package has its pages elsewhere, and no tests.

@@ -4,14 +4,12 @@
 wrong in this run, 1 something is, 2 wrong arguments or nothing to check.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import sys
 from collections.abc import Iterable, Iterator
 from pathlib import Path
-from typing import Any, Optional
+from typing import Any
 
 from raft_threads.cli.commands import Parsed
 from raft_threads.cli.hints import hint
@@ -103,7 +101,7 @@ def check_files(arguments: argparse.Namespace) -> int:
     return BROKEN if shown.findings else SOUND
 
 
-def _print_report(shown: Verdict, wrong: list[str], tried: Tried, reader: Reader, output: Optional[Path]) -> None:
+def _print_report(shown: Verdict, wrong: list[str], tried: Tried, reader: Reader, output: Path | None) -> None:
     """Print which runs are wrong, and explain the first. If none is, print what they have tried."""
     count = tried.counts["runs"]
     if wrong and count > 1:
@@ -136,7 +134,7 @@ def refuse(why: str) -> int:
     return NOT_JUDGED
 
 
-def how_to_see(verdict: Verdict, output: Optional[Path], which: str) -> list[str]:
+def how_to_see(verdict: Verdict, output: Path | None, which: str) -> list[str]:
     """Write the trace, if it is wanted, and say how to draw the run around what is wrong. `which` names it."""
     if output is None:
         return ["", f"To see {which}, add -o run.trace"]

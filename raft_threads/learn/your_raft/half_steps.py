@@ -4,12 +4,9 @@ Many programs save twice under one lock: first the new term, and then the role o
 save, the first line has the new term with the role or the vote of the old one. No other server ever sees that state.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable, Iterator
 from itertools import islice
-from typing import Optional
 
 from raft_threads.learn.checks.states import CANDIDATE, FOLLOWER, ServerState
 
@@ -29,7 +26,7 @@ class WholeSteps:
         self._printed: dict[str, ServerState] = {}
         self._whole: dict[str, ServerState] = {}
         # Each server that has voted for itself, with the term.
-        self._candidates: set[tuple[Optional[str], int]] = set()
+        self._candidates: set[tuple[str | None, int]] = set()
         self._terms: set[int] = set()
         self._terms_with_leader: set[int] = set()
         # Whether a server has adopted a term and changed its vote in one line.

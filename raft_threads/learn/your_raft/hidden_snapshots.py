@@ -4,10 +4,6 @@ If [1, 1, 2] becomes [2], we read that as entry 1 of term 2. After a snapshot it
 then says about logs is false. We don't guess the index, because [1, 1] may become [1] by losing either end.
 """
 
-from __future__ import annotations
-
-from typing import Optional
-
 from raft_threads.learn.checks.facts import Finding
 from raft_threads.learn.checks.properties import ELECTION_SAFETY, ONE_VOTE
 from raft_threads.learn.checks.states import Entry, ServerState
@@ -32,7 +28,7 @@ class HiddenSnapshots:
             self._suspects[now.server] = number, now
         self._latest[now.server] = now
 
-    def explanation_of(self, finding: Finding) -> Optional[ServerState]:
+    def explanation_of(self, finding: Finding) -> ServerState | None:
         """Return the state in which a snapshot would make this finding a false alarm, if there is one."""
         needs_no_log = finding.property in (ELECTION_SAFETY, ONE_VOTE) or "F2.State.1" in finding.rules
         if needs_no_log:

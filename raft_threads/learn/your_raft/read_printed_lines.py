@@ -6,8 +6,6 @@ docs/your-own-raft.md describes the fields. Other lines are skipped, and so is t
 once, from the beginning to the end, so that their length doesn't matter.
 """
 
-from __future__ import annotations
-
 import heapq
 import io
 import json
@@ -19,7 +17,7 @@ from contextlib import suppress
 from datetime import date, datetime
 from enum import Enum
 from functools import lru_cache
-from typing import Any, NamedTuple, Optional, Union
+from typing import Any, NamedTuple
 
 from raft_threads.cli.hints import page
 from raft_threads.learn.your_raft.go_test_output import LAB_TITLE, ONE_AT_A_TIME, GoTests, Runs
@@ -93,7 +91,7 @@ class Line(NamedTuple):
 
     run: int
     run_name: str
-    when: Optional[float]
+    when: float | None
     place: Place
     fields: dict[str, Any]
 
@@ -113,9 +111,9 @@ class Reader:
         # By run: the first line with a state that isn't JSON, as when two threads print at once.
         self.damaged: dict[int, Place] = {}
         # The first line with a whole state that isn't JSON. That state may be the one that is wrong.
-        self.unreadable: Optional[Place] = None
+        self.unreadable: Place | None = None
         # A line that has only one of the two fields that each line needs.
-        self._incomplete: Optional[tuple[Place, str]] = None
+        self._incomplete: tuple[Place, str] | None = None
 
     def lines(self) -> Iterator[Line]:
         """Yield the lines of all files, in the order of time. Raises BadLines and OSError."""
@@ -253,7 +251,7 @@ def beginning_of(file: Any, length: int) -> bytes:
     return bytes(file.peek(length)[:length])
 
 
-def parts_of(text: str) -> Iterator[tuple[int, Union[dict[str, Any], str, Damage]]]:
+def parts_of(text: str) -> Iterator[tuple[int, dict[str, Any] | str | Damage]]:
     """Yield the parts of a line with their starts: an object's fields, a new run's name, or a damaged state.
 
     A logger may write something around the objects, and a program may print no line ends.
@@ -272,7 +270,7 @@ def parts_of(text: str) -> Iterator[tuple[int, Union[dict[str, Any], str, Damage
         start = found.start()
         try:
             value, end = _decode(text, start)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             if not is_mended:
                 text, end, is_mended = text[:start] + without_trailing_commas(text[start:]), start, True
                 continue
@@ -294,7 +292,7 @@ def without_trailing_commas(text: str) -> str:
     return TRAILING_COMMA.sub(lambda found: found[1] or " ", text)
 
 
-def fields_named_in(text: str) -> set[Optional[str]]:
+def fields_named_in(text: str) -> set[str | None]:
     """Return the fields that a text names, although it is not JSON."""
     return set(map(field_named, NAME.findall(text)))
 
@@ -325,7 +323,7 @@ def fields_of(value: dict[str, Any]) -> dict[str, Any]:
 
 
 @lru_cache(maxsize=1000)
-def field_named(name: str) -> Optional[str]:
+def field_named(name: str) -> str | None:
     """Return our name for a field: `votedFor`, `VotedFor` and `voted_for` are one."""
     return FIELDS.get(name.replace("_", "").lower())
 
@@ -339,7 +337,7 @@ def unquoted(value: Any) -> Any:
     return value
 
 
-def seconds(value: Any, place: Place) -> Optional[float]:
+def seconds(value: Any, place: Place) -> float | None:
     """Return a time in seconds. It may be a number, or text as in ISO 8601."""
     if value is None or (type(value) is float and abs(value) < UNITS[-1]):
         return value

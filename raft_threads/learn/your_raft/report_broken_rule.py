@@ -1,7 +1,5 @@
 """What `check-trace` prints about a run that breaks a rule: which rule it is, and which lines show it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import chain
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """What `check-trace` prints if nothing is wrong: what the runs have tried, and what they never did."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 

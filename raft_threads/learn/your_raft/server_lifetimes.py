@@ -3,10 +3,7 @@
 The judge treats both as mistakes of the program. So its answer needs a note.
 """
 
-from __future__ import annotations
-
 from itertools import accumulate
-from typing import Optional
 
 from raft_threads.learn.checks.states import CANDIDATE, ServerState
 
@@ -19,7 +16,7 @@ class Lifetimes:
         self._first: dict[str, int] = {}
         self._latest: dict[str, tuple[int, ServerState]] = {}
         # The first state that looks like the beginning of another run.
-        self.second_beginning: Optional[ServerState] = None
+        self.second_beginning: ServerState | None = None
 
     def see(self, number: int, now: ServerState) -> None:
         """Note the next state."""

@@ -1,11 +1,9 @@
 """Turns the lines that servers print into the states that the judge reads."""
 
-from __future__ import annotations
-
 import json
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from itertools import chain, islice, takewhile
-from typing import Any, Callable, Optional
+from typing import Any
 
 from raft_threads.learn.checks.states import CANDIDATE, FOLLOWER, LEADER, UNKNOWN, Entry, ServerState
 from raft_threads.learn.your_raft.read_printed_lines import BadLines, Line, Place, unquoted
@@ -26,7 +24,7 @@ class StatesOfLines:
     def __init__(
         self,
         lines: Iterable[Line],
-        roles: Optional[list[str]] = None,
+        roles: list[str] | None = None,
         is_first: bool = True,
         old_leaders: Collection[tuple[int, str]] = (),
     ) -> None:
@@ -55,7 +53,7 @@ class StatesOfLines:
         self.first_index, self.is_assumed = first_index_of(beginning)
         self.logs = Logs(self.first_index)
         # Entries may count from 0 while commit_index counts from 1, or the other way round.
-        self._shift_of_entries: Optional[int] = None
+        self._shift_of_entries: int | None = None
         # Which fields have been there.
         self.fields: set[str] = set()
 
@@ -75,7 +73,7 @@ class StatesOfLines:
             self.fields |= fields.keys()
         server = self._name(fields["server"])
         self._check_file(server, place)
-        log: Optional[Entry] = None
+        log: Entry | None = None
         first = self._first_index_in(line)
         if "log" in fields:
             log = self.logs.read(server, fields["log"] or [], self.first_index if first is None else first, place)
@@ -98,7 +96,7 @@ class StatesOfLines:
         leads = self._role(line.fields.get("role"), line.place) == LEADER
         return leads and (_term_in(line), self._name(line.fields["server"])) not in self._old_leaders
 
-    def _first_index_in(self, line: Line) -> Optional[int]:
+    def _first_index_in(self, line: Line) -> int | None:
         """Return where a line's log begins, if its first_index or its entries say so."""
         told, by_entries = whole_number(line.fields, "first_index", line.place), _index_by_entries(line)
         if told is not None or by_entries is None:
@@ -127,7 +125,7 @@ class StatesOfLines:
                 self._spellings[server] = known
         return known
 
-    def _vote(self, vote: Any) -> Optional[str]:
+    def _vote(self, vote: Any) -> str | None:
         """Return the server that got the vote. Programs write a negative number, null or an empty text for none."""
         if str(vote).startswith("-") and str(vote)[1:].isdecimal():
             return None
@@ -135,7 +133,7 @@ class StatesOfLines:
             return None
         return self._name(vote)
 
-    def _role(self, role: Any, place: Place) -> Optional[str]:
+    def _role(self, role: Any, place: Place) -> str | None:
         if isinstance(role, int) or str(role).isdecimal():
             role = int(role)
             if self._roles is None:
@@ -146,7 +144,7 @@ class StatesOfLines:
             role = self._roles[role]
         return role_named(str(role).lower())
 
-    def _match_index(self, values: Any, place: Place) -> Optional[dict[str, int]]:
+    def _match_index(self, values: Any, place: Place) -> dict[str, int] | None:
         """Return match_index: an object with a number for each server, or a list in the order of the servers."""
         if isinstance(values, list):
             is_from_1 = not self._has_server_0 and len(values) == len(self._names) and "s1" in self._names
@@ -165,7 +163,7 @@ class Logs:
         self._origin = Entry(first_index - 1)
         self._latest: dict[str, tuple[int, list[Any], Entry]] = {}
         # The first log that begins after an entry which no line has shown, and that entry's index.
-        self.gap: Optional[tuple[Place, int]] = None
+        self.gap: tuple[Place, int] | None = None
 
     def read(self, server: str, values: Any, first_index: int, place: Place) -> Entry:
         """Return the last entry of the log that `server` printed. It begins at `first_index`."""
@@ -209,7 +207,7 @@ class Logs:
         return known or Entry(first_index - 1, UNKNOWN)
 
 
-def whole_number(fields: dict[Any, Any], name: Any, place: Place) -> Optional[int]:
+def whole_number(fields: dict[Any, Any], name: Any, place: Place) -> int | None:
     """Return the number in a field, None if there is none. 1e3 and "1000" are 1000."""
     value = fields.get(name)
     if value is None or type(value) is int:
@@ -218,12 +216,12 @@ def whole_number(fields: dict[Any, Any], name: Any, place: Place) -> Optional[in
         number = float(value)
         if number.is_integer():
             return int(number)
-    except (TypeError, ValueError, OverflowError):
+    except TypeError, ValueError, OverflowError:
         pass
     raise BadLines(f"{place}: {name} is {json.dumps(value)[:40]}, which is not a whole number")
 
 
-def follow(log: Entry, term: int, what: Optional[str]) -> Entry:
+def follow(log: Entry, term: int, what: str | None) -> Entry:
     """Return the next entry. If its command isn't known, it is the one that we know there."""
     for entry in log.after:
         if entry.term == term and (entry.what == what or None in (entry.what, what)):
@@ -231,13 +229,13 @@ def follow(log: Entry, term: int, what: Optional[str]) -> Entry:
     return log.then(term, what)
 
 
-def entry_in(value: Any, place: Place) -> tuple[int, Optional[str]]:
+def entry_in(value: Any, place: Place) -> tuple[int, str | None]:
     """Return the term and the command of an entry. A placeholder has the term 0 here, even if the program uses -1."""
     term, command = _term_and_command(value, place)
     return max(0, term), command
 
 
-def _term_and_command(value: Any, place: Place) -> tuple[int, Optional[str]]:
+def _term_and_command(value: Any, place: Place) -> tuple[int, str | None]:
     """Read an entry: a number, [term, command], or an object that has the term."""
     if type(term := unquoted(value)) is int:
         return term, None
@@ -256,12 +254,12 @@ def _term_and_command(value: Any, place: Place) -> tuple[int, Optional[str]]:
     raise BadLines(f"{place}: in log, {json.dumps(value)[:40]} is not a log entry; {advice}")
 
 
-def command_text(values: list[Any]) -> Optional[str]:
+def command_text(values: list[Any]) -> str | None:
     """Return a command as text; None if it is null, as in the entry that many programs put in a snapshot's place."""
     return None if all(value is None for value in values) else json.dumps(values, sort_keys=True)
 
 
-def role_named(text: str) -> Optional[str]:
+def role_named(text: str) -> str | None:
     """Return the role in a text like `StateLeader`. A pre-candidate is still a follower (Diss. §9.6)."""
     if "follower" in text or text == "f" or "pre" in text:
         return FOLLOWER
@@ -270,7 +268,7 @@ def role_named(text: str) -> Optional[str]:
     return LEADER if "leader" in text or text == "l" else None
 
 
-def _index_by_entries(line: Line) -> Optional[int]:
+def _index_by_entries(line: Line) -> int | None:
     """Return where a line's log begins, if its entries carry their index."""
     log = line.fields.get("log")
     if not isinstance(log, list):
@@ -312,7 +310,7 @@ def _begins_with_placeholder(line: Line) -> bool:
     return term == 0
 
 
-def first_index_by_commit(line: Line) -> Optional[int]:
+def first_index_by_commit(line: Line) -> int | None:
     """Return the index of a placeholder, if a leader's commit_index tells it: that entry is of the leader's term."""
     fields, commit = line.fields, line.number("commit_index")
     if type(commit) is not int or commit < 1 or role_named(str(fields.get("role")).lower()) != LEADER:

@@ -4,12 +4,10 @@ The events follow from what has changed. So do the arrows: a server that votes h
 log or commit_index grows has received an AppendEntries. They begin where the sender first had all that they bring.
 """
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
-from typing import Any, Callable, Optional
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any
 
 from raft_threads.configuration import Configuration
 from raft_threads.learn.checks.event_states import last_common_entry
@@ -76,14 +74,14 @@ class Drawing:
         start = self._start(state.log).last_included_index
         return StateSummary(state.term, role, state.voted_for, leader, commit, commit, *end, start)
 
-    def _start(self, log: Optional[Entry]) -> SnapshotMetadata:
+    def _start(self, log: Entry | None) -> SnapshotMetadata:
         """Return what stands before the log: nothing, or a snapshot with entries that we have never seen."""
         origin = None if log is None else log.origin()
         if origin is None or origin.term != UNKNOWN:
             return SnapshotMetadata(self._origin, 0, self._configuration)
         return SnapshotMetadata(origin.index, 1, self._configuration)
 
-    def _entries(self, log: Optional[Entry], after: Optional[Entry] = None) -> tuple[LogEntry, ...]:
+    def _entries(self, log: Entry | None, after: Entry | None = None) -> tuple[LogEntry, ...]:
         found = [] if log is None else log.since(-1 if after is None else after.index)
         return tuple(
             LogEntry(entry.index, entry.term, command=command_of(entry.what))
@@ -93,7 +91,7 @@ class Drawing:
 
     # Events
 
-    def _changes(self, before: Optional[ServerState], state: ServerState) -> Iterator[Change]:
+    def _changes(self, before: ServerState | None, state: ServerState) -> Iterator[Change]:
         if before is None or (state.commit_index or 0) < (before.commit_index or 0) or state.term < before.term:
             yield events.Restarted, (self._entries(state.log), self._start(state.log))
             return
@@ -133,7 +131,7 @@ class Drawing:
         yield events.VoteGranted, (candidate,)
 
     def _append_entries(
-        self, state: ServerState, entries: tuple[LogEntry, ...], previous: Optional[Entry]
+        self, state: ServerState, entries: tuple[LogEntry, ...], previous: Entry | None
     ) -> Iterator[Change]:
         """Note the AppendEntries that a follower's new entries need, or its higher commit_index."""
         commit = state.commit_index or 0
@@ -163,7 +161,7 @@ class Drawing:
         sender: str,
         could: Callable[[ServerState], bool],
         message_of: Callable[[StateSummary], Request],
-    ) -> Optional[Request]:
+    ) -> Request | None:
         """Note that `sender` has sent a message to the server of `state`, in the first state in which it `could`."""
         history = self._history.get(sender, [])
 
@@ -204,7 +202,7 @@ def origin_of(states: Sequence[ServerState]) -> int:
     return 0
 
 
-def command_of(what: Optional[str]) -> bytes:
+def command_of(what: str | None) -> bytes:
     """Return a printed command as it was before it became JSON."""
     values = [] if what is None else json.loads(what)
     text = values[0] if len(values) == 1 and isinstance(values[0], str) else json.dumps(values) if values else ""

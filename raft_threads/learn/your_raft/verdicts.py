@@ -1,11 +1,8 @@
 """Judges what servers have printed: one verdict for each run in the files."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, groupby
-from typing import Optional
 
 from raft_threads.learn.checks.facts import Finding
 from raft_threads.learn.checks.judge import Judge
@@ -28,7 +25,7 @@ class Verdict:
         # How often a follower's commit_index has risen, by whether that step has also changed what the follower saves.
         self.follower_commits: Counter[bool] = Counter()
         # The first state that could not be read.
-        self.damaged: Optional[Place] = None
+        self.damaged: Place | None = None
         # What to tell the user if findings were withdrawn because a snapshot would explain them.
         self.needs_first_index = ""
         # All states, if they are needed to draw the run.
@@ -81,8 +78,8 @@ def causes_first(finding: Finding) -> tuple[int, bool, bool]:
 
 def verdicts(
     reader: Reader,
-    roles: Optional[list[str]] = None,
-    size: Optional[int] = None,
+    roles: list[str] | None = None,
+    size: int | None = None,
     slack: float = 0.05,
     keep: bool = False,
 ) -> Iterator[Verdict]:
@@ -105,7 +102,7 @@ def verdicts(
 
 
 def verdict_of(
-    name: str, states: StatesOfLines, judge: Judge, size: Optional[int], keep: bool, is_printed: bool = True
+    name: str, states: StatesOfLines, judge: Judge, size: int | None, keep: bool, is_printed: bool = True
 ) -> Verdict:
     """Judge one run. A state that `is_printed` may be half a step, unlike one that a message shows. Raises BadLines."""
     verdict = Verdict(name, judge, states)
@@ -127,7 +124,7 @@ def verdict_of(
 
 def first_wrong_run(runs: Iterable[Verdict]) -> Verdict:
     """Return the first run that is wrong, or else the first one. Forget the states of all others."""
-    shown: Optional[Verdict] = None
+    shown: Verdict | None = None
     for verdict in runs:
         if shown is None or (verdict.findings and not shown.findings):
             shown = verdict
@@ -145,7 +142,7 @@ def _possible_leaders(judge: Judge) -> set[tuple[int, str]]:
     return candidates | {(term, state.server) for term, state in leaders.items()}
 
 
-def _others(size: Optional[int], known: int) -> frozenset[str]:
+def _others(size: int | None, known: int) -> frozenset[str]:
     """Return names for servers that have not printed anything."""
     if size is None:
         return frozenset()

@@ -3,11 +3,8 @@
 The client's list may be out of date or wrong. So the leader says which servers there are, and where.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from itertools import permutations
-from typing import Optional
 
 from raft_threads.server.client.leader_requests import LONGEST_ATTEMPT_TIMEOUT, Deadline
 from raft_threads.server.client.one_cluster import other_clusters
@@ -92,7 +89,7 @@ class ClusterStatus:
                 answer = self._ask_for_members(answer.leader_address, deadline)
             if isinstance(answer, MembersReply):
                 return _addresses_in(answer)
-        except (CannotConnect, ConnectionLost, ValueError):  # ValueError: the servers have no addresses
+        except CannotConnect, ConnectionLost, ValueError:  # ValueError: the servers have no addresses
             pass
         return {}
 
@@ -117,7 +114,7 @@ class ClusterStatus:
             return {name: reports[name] for name in (*members, *reports) if name in reports}
         return reports
 
-    def _note_on(self, report: ServerReport, members: Mapping[str, Address]) -> Optional[str]:
+    def _note_on(self, report: ServerReport, members: Mapping[str, Address]) -> str | None:
         if report.status is None:
             return f"{report.id}: {self._problems[report.id]}" if report.id in self._problems else None
         if report.status.id != report.id:
@@ -142,7 +139,7 @@ def _addresses_in(reply: MembersReply) -> dict[str, Address]:
     return {**parse_cluster(",".join(reply.members)), **parse_cluster(",".join(reply.new_members or reply.members))}
 
 
-def _is_up(report: Optional[ServerReport]) -> bool:
+def _is_up(report: ServerReport | None) -> bool:
     """Return whether the server of `report` has answered, and not another one at its address."""
     return report is not None and report.status is not None and report.status.id == report.id
 

@@ -4,11 +4,8 @@ A client begins with a random server. If that does not lead, it names the leader
 tries all servers in turn after the leader has crashed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import suppress
-from typing import Optional
 
 from raft_threads.server.network.addresses import Address
 from raft_threads.server.network.connection import CannotConnect, Connect, Connection
@@ -31,7 +28,7 @@ class LeaderConnections:
         # The servers to ask in turn while no leader is known. Clients begin with a random one (§8).
         self._round = list(self._listed)
         self._position = int(runtime.random.random() * len(self._round))
-        self._leader: Optional[Address] = None
+        self._leader: Address | None = None
         self._idle: list[Connection] = []  # to the leader
         self._closed = False
 
@@ -73,7 +70,7 @@ class LeaderConnections:
             return self._leader is None
 
     def take(
-        self, hint: Optional[Address], timeout: float, asked: Optional[dict[Address, bool]] = None
+        self, hint: Address | None, timeout: float, asked: dict[Address, bool] | None = None
     ) -> tuple[Address, Connection]:
         """Return the address of the server that probably leads, and a connection to it.
 
@@ -102,7 +99,7 @@ class LeaderConnections:
         self._position = (self._position + 1) % len(self._round)
         return address
 
-    def _kept_connection(self, address: Address) -> Optional[Connection]:
+    def _kept_connection(self, address: Address) -> Connection | None:
         """Return an open connection to the leader that no thread uses, or None. Called with the lock held."""
         while address == self._leader and self._idle:
             connection = self._idle.pop()
@@ -142,7 +139,7 @@ class LeaderConnections:
                 self._time.sleep(ASK_FOR_ID_EVERY)
         self.keep_only(())
 
-    def did_not_lead(self, address: Address, connection: Optional[Connection]) -> None:
+    def did_not_lead(self, address: Address, connection: Connection | None) -> None:
         """Note that the server at `address` does not lead, or can't be reached. Close its connections."""
         if connection is not None:
             connection.close()

@@ -5,10 +5,7 @@ server was first started with a shorter list, or without `--join`. Each cluster 
 that the other never gets.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
-from typing import Optional
 
 from raft_threads.server.client.leader_requests import Deadline
 from raft_threads.server.client.server_reports import ServerReport, ask_all_servers
@@ -29,7 +26,7 @@ class OneCluster:
         self._runtime = runtime
         # Guards the first server. Held while that is compared with others: no thread may send a command before.
         self._lock = runtime.threading.Lock()
-        self._first: Optional[ServerReport] = None
+        self._first: ServerReport | None = None
 
     def with_new_lock(self) -> OneCluster:
         """Return a copy for a forked child, where the lock may be held by a thread that does not exist."""

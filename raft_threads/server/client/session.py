@@ -1,10 +1,7 @@
 """The client's side of a session (§8; Diss. §6.3): its id, and the numbers of its commands."""
 
-from __future__ import annotations
-
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import Callable, Optional
 
 from raft_threads.server.client.leader_requests import Deadline
 from raft_threads.server.network.client_messages import NotExecuted
@@ -23,23 +20,23 @@ class ClientSession:
         self._open: set[int] = set()
         # Held while a thread opens the session, so that no other thread opens one, too.
         self._opening = runtime.threading.Lock()
-        self._client_id: Optional[int] = None
+        self._client_id: int | None = None
 
-    def client_id(self, register: Callable[[], int], deadline: Optional[Deadline] = None) -> int:
+    def client_id(self, register: Callable[[], int], deadline: Deadline | None = None) -> int:
         """Return the session's id. If there is no session, call `register` to open one. May raise NotExecuted."""
         with self._alone(deadline):
             if self._client_id is None:
                 self._client_id = register()
             return self._client_id
 
-    def expired(self, client_id: int, deadline: Optional[Deadline] = None) -> None:
+    def expired(self, client_id: int, deadline: Deadline | None = None) -> None:
         """Note that the session `client_id` has expired. The next command needs a new one. May raise NotExecuted."""
         with self._alone(deadline):
             if self._client_id == client_id:
                 self._client_id = None
 
     @contextmanager
-    def _alone(self, deadline: Optional[Deadline]) -> Iterator[None]:
+    def _alone(self, deadline: Deadline | None) -> Iterator[None]:
         """Hold `_opening`, or raise NotExecuted at `deadline`: while no server answers, others may keep taking it."""
         if deadline is None:
             self._opening.acquire()

@@ -1,9 +1,7 @@
 """What all events have: a server, its state (Fig. 2), and words. `events.py` lists the kinds."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
-from typing import NamedTuple, Optional, Protocol
+from typing import NamedTuple, Protocol
 
 from raft_threads.state import Role, State
 
@@ -13,8 +11,8 @@ class StateSummary(NamedTuple):
 
     term: int
     role: Role
-    voted_for: Optional[str]
-    leader_id: Optional[str]
+    voted_for: str | None
+    leader_id: str | None
     commit_index: int
     last_applied: int
     last_log_index: int
@@ -79,7 +77,7 @@ EventKinds = frozenset[type[Event]]
 class Observer(Protocol):
     """Gets the events of a server: those of `kinds`, or all if that is None."""
 
-    kinds: Optional[EventKinds]
+    kinds: EventKinds | None
 
     def observe(self, event: Event) -> None:
         """Note `event`. This must be fast, and must not call the node, whose lock is held."""

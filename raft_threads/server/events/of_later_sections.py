@@ -1,7 +1,5 @@
 """Events of membership changes (§6), snapshots (§7), reads (§8), and the dissertation's extensions."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from raft_threads.configuration import Configuration

@@ -1,7 +1,5 @@
 """Events of the network: requests, replies, and peers that don't answer (§5.1, §5.5)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from raft_threads.messages import AppendEntries, AppendEntriesReply, Reply, Request

@@ -1,7 +1,5 @@
 """Decides which reports about unreachable peers get a line in the log (§5.5, §5.6)."""
 
-from __future__ import annotations
-
 from raft_threads.server.events import events
 from raft_threads.server.events.environment import Link
 from raft_threads.server.events.events import Event

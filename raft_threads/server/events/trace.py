@@ -4,14 +4,12 @@ A trace has all that a drawing of the run needs: whole messages, and each server
 records always give the same bytes.
 """
 
-from __future__ import annotations
-
 import codecs
 import json
 import os
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, NamedTuple, Optional, Protocol, Union
+from typing import Any, NamedTuple, Protocol
 
 from raft_threads.server.events.environment import EnvironmentEvent, MessageFate, Record
 from raft_threads.server.events.events import Event, EventKinds
@@ -74,9 +72,9 @@ class TraceWriter:
     It has no lock: threads must take turns.
     """
 
-    kinds: Optional[EventKinds] = None
+    kinds: EventKinds | None = None
 
-    def __init__(self, file: Writable, servers: Sequence[str], metadata: Optional[Mapping[str, Any]] = None) -> None:
+    def __init__(self, file: Writable, servers: Sequence[str], metadata: Mapping[str, Any] | None = None) -> None:
         """Write the header: the cluster's `servers`, and `metadata`, any JSON object."""
         self._write = file.write
         self._write(header_line(Header(tuple(servers), metadata or {})))
@@ -86,7 +84,7 @@ class TraceWriter:
         self._write(_write_record(event) + "\n")
 
 
-def read_trace(source: Union[str, os.PathLike[str], Iterable[str]]) -> Trace:
+def read_trace(source: str | os.PathLike[str] | Iterable[str]) -> Trace:
     """Return the trace in a file, or in lines. Raises BadTrace if it is damaged, OSError if it cannot be read."""
     name = os.fspath(source) if isinstance(source, (str, os.PathLike)) else "trace"
     try:
@@ -101,7 +99,7 @@ def read_trace(source: Union[str, os.PathLike[str], Iterable[str]]) -> Trace:
 
 
 def _read(lines: Iterator[bytes], name: str) -> Trace:
-    header: Optional[Header] = None
+    header: Header | None = None
     records: list[Record] = []
     for number, line in enumerate(lines, 1):
         try:

@@ -1,7 +1,5 @@
 """The servers' addresses, written like `n1=127.0.0.1:3300,n2=[::1]:3301`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Checks what a program passes to `Client` and `RaftServer`, so that a slip fails at once, and names the argument."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from numbers import Real

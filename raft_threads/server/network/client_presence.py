@@ -1,17 +1,15 @@
 """While a request takes long: whether its client still waits for the answer, and whether the server still has it."""
 
-from __future__ import annotations
-
 import socket
+from collections.abc import Callable
 from contextvars import ContextVar
 from functools import cached_property
-from typing import Callable, Optional
 
 from raft_threads.server.network.wire import Message, checksum_of
 from raft_threads.server.system.platforms import watch_input
 
 # Each connection has a thread of its own, and so its own value here. It is None where a request came without a socket.
-CLIENT_HAS_LEFT: ContextVar[Optional[Callable[[], bool]]] = ContextVar("client_has_left", default=None)
+CLIENT_HAS_LEFT: ContextVar[Callable[[], bool] | None] = ContextVar("client_has_left", default=None)
 
 
 def has_ended(connection: socket.socket) -> bool:

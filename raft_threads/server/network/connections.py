@@ -1,13 +1,10 @@
 """The open connections of a port. Each costs a thread and a file descriptor, so their number and time are limited."""
 
-from __future__ import annotations
-
 import logging
 import math
 import socket
 import threading
 from dataclasses import dataclass
-from typing import Optional
 from weakref import WeakSet
 
 from raft_threads.configuration import MAX_SERVERS
@@ -45,7 +42,7 @@ class Open:
     is_client: bool = False
     # When the first byte of a client's request came, and that request once it has arrived.
     working_since: float = math.inf
-    working_on: Optional[RequestInProgress] = None
+    working_on: RequestInProgress | None = None
 
     def begin_message(self, timeout: float) -> None:
         """Note that the first byte of a request is there."""
@@ -121,7 +118,7 @@ class Connections:
             hang_up(connection)
         return [known.thread for known in connections.values()]
 
-    def has_slow_request(self, checksum: Optional[int] = None) -> bool:
+    def has_slow_request(self, checksum: int | None = None) -> bool:
         """Return whether we have had the request with this `checksum`, or else any client's request, for a while.
 
         A request that is still arriving over a slow link has no checksum yet, so it may be the one.

@@ -1,9 +1,6 @@
 """Tries a server's new address before a membership change relies on it (§6)."""
 
-from __future__ import annotations
-
 from contextlib import closing, suppress
-from typing import Optional
 
 from raft_threads.configuration import Member
 from raft_threads.messages import AppendEntries, AppendEntriesReply
@@ -19,12 +16,12 @@ from raft_threads.server.system.running_time import CLOCK
 class AddressProbe:
     """Uses a connection of its own, so that a wrong address does not keep the leader from sending its heartbeats."""
 
-    def __init__(self, server: ThisServer, key: Optional[ClusterKey], interruption: Interruption) -> None:
+    def __init__(self, server: ThisServer, key: ClusterKey | None, interruption: Interruption) -> None:
         self._server = server
         self._key = key
         self._interruption = interruption
 
-    def accepts(self, member: Member, heartbeat: AppendEntries, timeout: float) -> Optional[bool]:
+    def accepts(self, member: Member, heartbeat: AppendEntries, timeout: float) -> bool | None:
         """Return whether `member` accepts `heartbeat` at its address; None if it does not answer there."""
         if timeout <= 0:
             return None

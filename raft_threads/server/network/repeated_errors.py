@@ -1,7 +1,5 @@
 """Keeps an error that repeats from flooding the log. Servers and clients retry many times a second (§5.5)."""
 
-from __future__ import annotations
-
 # An error that has not occurred for so many seconds is news again.
 _FORGOTTEN_AFTER = 60.0
 _MOST_REMEMBERED = 1000

@@ -1,9 +1,7 @@
 """The network as a node uses it (§5.1). `tcp_transport.py` implements it with blocking sockets."""
 
-from __future__ import annotations
-
-from collections.abc import Mapping
-from typing import Callable, Protocol
+from collections.abc import Callable, Mapping
+from typing import Protocol
 
 from raft_threads.messages import Reply, Request
 

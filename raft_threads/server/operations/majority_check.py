@@ -4,9 +4,7 @@ A server uses C_old,new as soon as it has the entry (§6). Without majorities of
 committed from then on, and no leader elected, so not even the change could be undone.
 """
 
-from __future__ import annotations
-
-from typing import Callable, Optional
+from collections.abc import Callable
 
 from raft_threads import membership, reads
 from raft_threads.configuration import Configuration, Member, Members
@@ -19,7 +17,7 @@ from raft_threads.state import Role, State
 ROLL_CALL_TIMEOUT = 2.0
 # Sends a heartbeat to a server at a new address, and returns whether the server accepts it, or None if it is silent for
 # some seconds. A node has no probe if its transport finds servers by their ids alone.
-Probe = Callable[[Member, AppendEntries, float], Optional[bool]]
+Probe = Callable[[Member, AppendEntries, float], bool | None]
 
 
 def roll_call(monitor: Monitor, is_enough: Callable[[set[str]], bool], deadline: float) -> set[str]:
@@ -54,7 +52,7 @@ class MajorityCheck:
     """Finds out whether a change to `new_members` would leave too few running servers for a majority."""
 
     def __init__(
-        self, monitor: Monitor, new_members: Members, deadline: float, probe: Optional[Probe], listed: Configuration
+        self, monitor: Monitor, new_members: Members, deadline: float, probe: Probe | None, listed: Configuration
     ) -> None:
         self._monitor = monitor
         self._state = monitor.state
@@ -66,7 +64,7 @@ class MajorityCheck:
         # assume that each listed server has ours. So a typo can pass although one of them was later started with
         # `--join`, and knows only the mistyped address.
         self._fallback = listed.addresses if set(self._new.servers) <= set(listed.servers) else {}
-        self._found: dict[Member, Optional[bool]] = {}  # whether a server has answered at its new address
+        self._found: dict[Member, bool | None] = {}  # whether a server has answered at its new address
 
     def probe_new_addresses(self) -> None:
         """Look for the servers that get a new address. Call this first, without the lock."""
@@ -85,7 +83,7 @@ class MajorityCheck:
             if self._found[member] is None and member.id in self._fallback:
                 self._found[member] = self._probe(Member(member.id, self._fallback[member.id]), heartbeat, timeout)
 
-    def objection(self, have_caught_up: bool) -> Optional[str]:
+    def objection(self, have_caught_up: bool) -> str | None:
         """Return why the change must not be appended, if it must not. Call this with the lock held.
 
         Until the new servers `have_caught_up`, they count as running: the change will wait for them.
@@ -104,7 +102,7 @@ class MajorityCheck:
         lacking = self._lacking(running(answering))
         return None if lacking is None else self._why_no_majority(lacking, running(answering))
 
-    def _lacking(self, running: set[str]) -> Optional[Configuration]:
+    def _lacking(self, running: set[str]) -> Configuration | None:
         """Return C_new or C_old, if the change would leave it without a majority of `running` servers."""
         old, moved = Configuration(self._state.configuration.members), self._moved()
         only_adds = not moved and set(old.servers) <= set(self._new.servers)

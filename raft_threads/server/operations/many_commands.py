@@ -1,9 +1,6 @@
 """`Node.propose_many`: appends a long list of commands without holding up the heartbeats."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
-from typing import Optional
 
 from raft_threads import replication
 from raft_threads.server import redirect
@@ -49,7 +46,7 @@ def _append_slice(monitor: Monitor, commands: Sequence[bytes], proposals: list[P
     monitor.react()
 
 
-def _obstacle(monitor: Monitor, term: int, deadline: float) -> Optional[str]:
+def _obstacle(monitor: Monitor, term: int, deadline: float) -> str | None:
     """Return why we may append no more. In a later term, an earlier command may have been lost, and leave a gap."""
     state = monitor.state
     if monitor.stopping:

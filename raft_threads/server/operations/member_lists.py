@@ -3,8 +3,6 @@
 The functions check the request before the change begins. They raise NotExecuted with one line that says what is wrong.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from raft_threads.configuration import MAX_SERVERS, Configuration, Member, Members

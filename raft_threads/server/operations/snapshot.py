@@ -1,7 +1,5 @@
 """An operator asks for a snapshot (§7). The apply thread captures it, and the snapshot thread writes it."""
 
-from __future__ import annotations
-
 from raft_threads import compaction
 from raft_threads.log import SnapshotMetadata
 from raft_threads.server.apply_thread import ApplyThread

@@ -1,9 +1,6 @@
 """An operator asks the leader to hand its leadership over (Diss. §3.10). `extensions.py` has the rules."""
 
-from __future__ import annotations
-
-from collections.abc import Collection
-from typing import Callable, Optional
+from collections.abc import Callable, Collection
 
 from raft_threads import extensions, reads
 from raft_threads.extensions import TransferRefused
@@ -17,7 +14,7 @@ from raft_threads.server.waiting_clients import is_left_out
 from raft_threads.state import Role
 
 
-def transfer_leadership(monitor: Monitor, target: Optional[str], timeout: float) -> str:
+def transfer_leadership(monitor: Monitor, target: str | None, timeout: float) -> str:
     """Hand leadership over (Diss. §3.10)."""
     state, deadline = monitor.state, monitor.now() + timeout
     with monitor.lock:
@@ -36,11 +33,11 @@ def transfer_leadership(monitor: Monitor, target: Optional[str], timeout: float)
     return leader
 
 
-def _best_follower_that_answers(monitor: Monitor, deadline: float) -> Optional[str]:
+def _best_follower_that_answers(monitor: Monitor, deadline: float) -> str | None:
     """Return the most up-to-date follower that is running, or None. Call this with the lock held."""
     state = monitor.state
 
-    def best_of(servers: Collection[str]) -> Optional[str]:
+    def best_of(servers: Collection[str]) -> str | None:
         followers = [server for server in state.configuration.servers if server != state.id and server in servers]
         return max(followers, key=lambda server: state.match_index[server], default=None)
 
@@ -54,7 +51,7 @@ def _best_follower_that_answers(monitor: Monitor, deadline: float) -> Optional[s
     return best_of(answering)
 
 
-def _hand_over(monitor: Monitor, target: Optional[str], deadline: float) -> str:
+def _hand_over(monitor: Monitor, target: str | None, deadline: float) -> str:
     """Accept no commands until the target has taken over. Return the target. Call this with the lock held.
 
     The target has an election timeout to answer a heartbeat, and then another one to take over.
@@ -95,7 +92,7 @@ def _failed_transfer(monitor: Monitor, target: str) -> Exception:
     return NotExecuted(f"{failed}, and {target} does not answer" if is_silent else failed)
 
 
-def wait_for_next_leader(monitor: Monitor, deadline: float) -> Optional[str]:
+def wait_for_next_leader(monitor: Monitor, deadline: float) -> str | None:
     """Return the leader as soon as one is known. Return None at the `deadline`, or if we will hear of none."""
     state = monitor.state
     with monitor.lock:

@@ -8,12 +8,11 @@ Python may also overlook a signal: if one comes just as the main thread begins t
 wait. So that thread must not wait without a timeout.
 """
 
-from __future__ import annotations
-
 import threading
 import time
+from collections.abc import Callable
 from functools import wraps
-from typing import Any, Callable, Optional
+from typing import Any
 
 from raft_threads.server.node import Node
 from raft_threads.server.process.forks import LockOfAnotherProcess
@@ -60,7 +59,7 @@ class InterruptibleNode(Node):
     take_snapshot = _repairing("take_snapshot")
     _wait_with_the_lock = _repairing("wait_until_stopping")
 
-    def wait_until_stopping(self) -> Optional[Exception]:
+    def wait_until_stopping(self) -> Exception | None:
         """Do what Node.wait_until_stopping does, and miss no signal meanwhile."""
         monitor = self.monitor
         if threading.current_thread() is threading.main_thread() and not is_held(monitor.stopping_began):
@@ -68,5 +67,5 @@ class InterruptibleNode(Node):
             # then could not wait for `stop`.
             while not monitor.stopping and not isinstance(monitor.lock, LockOfAnotherProcess):
                 time.sleep(CHECK_SIGNALS_EVERY)
-        failure: Optional[Exception] = self._wait_with_the_lock()
+        failure: Exception | None = self._wait_with_the_lock()
         return failure

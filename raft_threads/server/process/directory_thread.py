@@ -3,8 +3,6 @@
 The open log file would still accept writes and fsyncs, but nothing would be left of them after a restart.
 """
 
-from __future__ import annotations
-
 from raft_threads.server.disk_thread import Disk
 from raft_threads.server.monitor import Monitor, Worker
 from raft_threads.server.storage.file_storage import FileStorage

@@ -1,11 +1,10 @@
 """Keeps a server in the one process that has started it, even if the program forks (`system/forks.py`)."""
 
-from __future__ import annotations
-
 import os
 import threading
+from collections.abc import Callable
 from contextlib import suppress
-from typing import Callable, NoReturn, Optional
+from typing import NoReturn
 
 from raft_threads.server.node import Node
 from raft_threads.server.storage.interface import StorageError
@@ -19,7 +18,7 @@ class ForkGuard:
     def __init__(self, node: Node, descriptors: Callable[[], list[int]]) -> None:
         self._node = node
         self._descriptors = descriptors
-        self._started_in: Optional[int] = None  # the process
+        self._started_in: int | None = None  # the process
         self._runs_elsewhere = False
         # Held during `start` and `stop`. Nothing waits on it: it is a Condition only for `is_held`.
         self.starting_or_stopping = threading.Condition()

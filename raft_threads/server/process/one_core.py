@@ -1,12 +1,9 @@
 """Keeps the threads of a leader on one core: it then answers more clients (docs/performance.md)."""
 
-from __future__ import annotations
-
 import os
 import random
 import sys
 from contextlib import suppress
-from typing import Optional
 
 from raft_threads.server.events.events import BecameLeader, Event, EventKinds, SteppedDown
 from raft_threads.server.system.platforms import cores, has_default_policy, take_long_turns, use_cores
@@ -28,7 +25,7 @@ class LeaderOnOneCore:
     Followers have less to do, and the system moves them to other cores.
     """
 
-    kinds: Optional[EventKinds] = frozenset({BecameLeader, SteppedDown})
+    kinds: EventKinds | None = frozenset({BecameLeader, SteppedDown})
 
     def __init__(self) -> None:
         self._cores = cores()

@@ -1,7 +1,5 @@
 """Detects what can't happen in the paper: an impossible message, and a peer whose disk has lost data."""
 
-from __future__ import annotations
-
 from raft_threads.entry_format import BadLine
 from raft_threads.messages import AppendEntries, AppendEntriesReply, InstallSnapshot, Reply, Request
 from raft_threads.replication import answers_our_leadership, first_conflict

@@ -1,10 +1,7 @@
 """Keeps two servers from using the same data directory (Fig. 2, "Persistent state": it belongs to one server)."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
-from typing import Union
 
 from raft_threads.server.storage.interface import StorageError
 from raft_threads.server.system.platforms import OPENS_DIRECTORIES, lock, unlock
@@ -33,7 +30,7 @@ class DirectoryLock:
             self.close()
             raise
 
-    def _lock(self, path: Union[str, Path], flags: int) -> None:
+    def _lock(self, path: str | Path, flags: int) -> None:
         self._descriptors.append(os.open(path, flags, 0o600))
         try:
             lock(self._descriptors[-1])

@@ -4,10 +4,6 @@ Before format 3 of the data directory, the file `log` had no first line, and a c
 then never gets one: its `ClusterIdentity` has NO_ID.
 """
 
-from __future__ import annotations
-
-from typing import Optional
-
 from raft_threads.server.storage.durable_files import Directory
 from raft_threads.server.storage.interface import SavedState
 from raft_threads.server.storage.log_file import NEW_LOG
@@ -25,6 +21,6 @@ def add_first_line(directory: Directory) -> int:
     return len(NEW_LOG)
 
 
-def cluster_id_in(saved: SavedState) -> Optional[str]:
+def cluster_id_in(saved: SavedState) -> str | None:
     """Return the cluster's id for a directory without an identity: None if it is new."""
     return NO_ID if saved.entries or saved.start else None

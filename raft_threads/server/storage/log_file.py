@@ -1,10 +1,7 @@
 """The log on disk (Fig. 2, "log[]"; §5.3, §7). Entries are appended, and deleted at the end or at the beginning."""
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Sequence
-from typing import Optional
 
 from raft_threads.entry_format import BadLine
 from raft_threads.log import LogEntry, SnapshotMetadata
@@ -31,7 +28,7 @@ class LogFile:
         self._end = 0
 
     def load(
-        self, current_term: int, snapshot: Optional[SnapshotMetadata], moved_by: int = 0
+        self, current_term: int, snapshot: SnapshotMetadata | None, moved_by: int = 0
     ) -> tuple[list[LogEntry], list[str]]:
         """Return the entries that follow `snapshot`, and notes on repairs. Delete other entries from the file.
 

@@ -7,11 +7,8 @@ Each line has one entry. The first line has the index and term of the snapshot's
 notices if its snapshot or the log's beginning is lost.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
-from typing import Optional
 
 from raft_threads.entry_format import BadLine, format_entry, parse_entry
 from raft_threads.log import LogEntry, SnapshotMetadata
@@ -30,10 +27,10 @@ class FoundLog:
     prev_log_index: int
     prev_log_term: int
     entries: list[LogEntry] = field(default_factory=list)
-    damage: Optional[BadLine] = None
+    damage: BadLine | None = None
     damaged_line: bytes = b""
 
-    def term_at(self, index: int) -> Optional[int]:
+    def term_at(self, index: int) -> int | None:
         """Return the term of the entry at `index`, which may be `prev_log_index`; None if there is none."""
         position = index - self.prev_log_index
         if position == 0:
@@ -95,7 +92,7 @@ def next_entry(line: bytes, prev_log_index: int, prev_log_term: int, current_ter
     return entry
 
 
-def entries_after(snapshot: Optional[SnapshotMetadata], found: FoundLog) -> list[LogEntry]:
+def entries_after(snapshot: SnapshotMetadata | None, found: FoundLog) -> list[LogEntry]:
     """Return the entries of a log file that follow `snapshot`, if there is one (§7).
 
     The server may have crashed after it saved the snapshot, but before it discarded those entries. If the log has the

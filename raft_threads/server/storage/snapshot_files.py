@@ -1,10 +1,8 @@
 """Snapshots on disk (§7, Fig. 12): the current one, a new one while we write it, and one while a leader sends it."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Iterator
-from typing import BinaryIO, Optional
+from typing import BinaryIO
 
 from raft_threads.entry_format import BadLine
 from raft_threads.log import SnapshotMetadata
@@ -23,12 +21,12 @@ class SnapshotFiles:
     def __init__(self, directory: Directory) -> None:
         self._directory = directory
         # The metadata of the current snapshot, and of a new one that `adopt_written` will make the current one.
-        self.current: Optional[SnapshotMetadata] = None
-        self._written: Optional[SnapshotMetadata] = None
+        self.current: SnapshotMetadata | None = None
+        self._written: SnapshotMetadata | None = None
         self._received = -1
         self._received_bytes = 0
 
-    def load(self, current_term: int) -> Optional[SnapshotMetadata]:
+    def load(self, current_term: int) -> SnapshotMetadata | None:
         """Check the whole snapshot; return its metadata, or None if there is no snapshot.
 
         Raises StorageError, with file and line, if it is damaged.
@@ -69,7 +67,7 @@ class SnapshotFiles:
         self._directory.write_at(self._received, data, offset)
         self._received_bytes = offset + len(data)
 
-    def adopt_received(self, current_term: int, check: CheckRecords) -> Optional[SnapshotMetadata]:
+    def adopt_received(self, current_term: int, check: CheckRecords) -> SnapshotMetadata | None:
         """Check and sync the received snapshot, and replace the current one if it is newer.
 
         Return its metadata then, otherwise None. Raises BadSnapshot.

@@ -8,8 +8,6 @@ Each line has a checksum. The first line has the metadata. The state machine's r
 number. `docs/storage-format.md` describes it for programs in other languages.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator
 

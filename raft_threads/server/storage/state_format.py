@@ -7,10 +7,8 @@ A checksum only shows that the disk returns what was written. So these functions
 is.
 """
 
-from __future__ import annotations
-
 import json
-from typing import Any, NamedTuple, Optional
+from typing import Any, NamedTuple
 
 from raft_threads.entry_format import BadLine, add_checksum, check_and_strip, is_number
 from raft_threads.server.storage.interface import ClusterIdentity
@@ -22,7 +20,7 @@ class Owner(NamedTuple):
     format: int
     cluster: str
     server: str
-    identity: Optional[ClusterIdentity] = None
+    identity: ClusterIdentity | None = None
 
 
 def format_object(value: dict[str, Any]) -> bytes:
@@ -58,12 +56,12 @@ def text(value: dict[str, Any], key: str) -> str:
     return found
 
 
-def format_term_and_vote(current_term: int, voted_for: Optional[str]) -> bytes:
+def format_term_and_vote(current_term: int, voted_for: str | None) -> bytes:
     """Return the line of `term_and_vote`."""
     return format_object({"current_term": current_term, "voted_for": voted_for})
 
 
-def parse_term_and_vote(line: bytes) -> tuple[int, Optional[str]]:
+def parse_term_and_vote(line: bytes) -> tuple[int, str | None]:
     """Return current_term and voted_for. Raises BadLine."""
     value = parse_object(line)
     current_term = whole_number(value, "current_term", least=0)

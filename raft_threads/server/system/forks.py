@@ -4,8 +4,6 @@ After `os.fork`, which `multiprocessing` and many web servers call, the child ha
 descriptors, but only the thread that forked. Locks that other threads held stay locked forever.
 """
 
-from __future__ import annotations
-
 import os
 import weakref
 from collections.abc import Iterable

@@ -4,8 +4,6 @@ From time to time, the collector examines every object, and stops all threads wh
 entries that took 180 ms: longer than an election timeout. So followers deposed a leader under load.
 """
 
-from __future__ import annotations
-
 import atexit
 import gc
 import sys

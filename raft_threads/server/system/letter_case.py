@@ -1,7 +1,5 @@
 """File names on systems that ignore letter case, as Windows and macOS usually do. Names in code never ignore it."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable
 from pathlib import Path

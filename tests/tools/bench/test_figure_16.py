@@ -1,12 +1,9 @@
 """Fig. 16 (§9.3), reproduced: what a trial is, what its seed decides, what is shown of it, and wrong arguments."""
 
-from __future__ import annotations
-
 import importlib.util
 import json
 import math
 from pathlib import Path
-from typing import Optional
 
 import pytest
 from commands_in_process import Say
@@ -49,7 +46,7 @@ def test_the_leader_crashes_when_all_have_just_been_sent_a_heartbeat_and_logs_di
     heard: list[tuple[str, float]] = []
 
     class Ears:
-        kinds: Optional[EventKinds] = None
+        kinds: EventKinds | None = None
 
         def observe(self, event: Event) -> None:
             if isinstance(event, MessageReceived) and isinstance(event.message, AppendEntries):

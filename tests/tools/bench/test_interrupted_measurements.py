@@ -1,7 +1,5 @@
 """Commands that work for minutes, and start processes for it, end at once when they are told to: Ctrl-C, SIGTERM."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """§8: if no value is written twice, a history is checked without a search, and with the search's result."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 

@@ -3,12 +3,11 @@
 All runs are made by hand: `tests/helpers/telling.py` has the verbs.
 """
 
-from __future__ import annotations
-
 import pickle
 import sys
+from collections.abc import Callable
 from itertools import count
-from typing import Any, Callable
+from typing import Any
 
 import pytest
 from drawing import FIVE, candidate, entries_of, leader, server

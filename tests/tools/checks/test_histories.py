@@ -1,12 +1,11 @@
 """Recorded histories of clients: the format, what is refused, `check-history` as people and scripts see it (§8)."""
 
-from __future__ import annotations
-
 import io
 import json
 import re
+from collections.abc import Callable
 from pathlib import Path
-from typing import Any, Callable
+from typing import Any
 
 import pytest
 from commands_in_process import Said, Say

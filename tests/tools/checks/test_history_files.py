@@ -1,7 +1,5 @@
 """A history is the same in each form in which people and programs save it."""
 
-from __future__ import annotations
-
 import json
 import re
 from typing import Any

@@ -5,8 +5,6 @@ that is over before the next line, `1 read 5` for one that found 5, `1 cas! [1,2
 than 1. Values are JSON. The key is x, or y in `1 read@y 5`.
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 import random

@@ -1,12 +1,10 @@
 """§8: what an atomic register did is always linearizable; and of other short histories brute force knows the truth."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import random
 from collections.abc import Collection
-from typing import Any, Optional
+from typing import Any
 
 import pytest
 
@@ -65,7 +63,7 @@ class Register:
     """What a history is told of, atomic by nature."""
 
     def __init__(self) -> None:
-        self._value: Optional[str] = None
+        self._value: str | None = None
 
     def apply(self, f: str, argument: Any) -> tuple[str, Any]:
         """Do it, and return type and value of the answer."""

@@ -1,7 +1,5 @@
 """The commands that we suggest run, and the pages that we name exist: in a checkout, and once installed."""
 
-from __future__ import annotations
-
 import ast
 import json
 import os

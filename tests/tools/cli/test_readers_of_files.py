@@ -1,7 +1,5 @@
 """What all commands that read a user's file have in common: exit codes, limits, and text that stays text."""
 
-from __future__ import annotations
-
 import errno
 import io
 import json

@@ -1,7 +1,5 @@
 """A wrong argument gets usage and one clear error on standard error, exit code 2, and nothing is begun."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """What the demo says of events, and what it leaves out (docs/demo.md)."""
 
-from __future__ import annotations
-
 import io
 import re
 

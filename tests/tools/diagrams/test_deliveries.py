@@ -1,7 +1,5 @@
 """The way of each message through a trace: which record of sending belongs to which of receiving (§5.1, §5.5)."""
 
-from __future__ import annotations
-
 import pytest
 from traces import DONE, WRITE, Script
 

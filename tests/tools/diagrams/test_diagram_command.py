@@ -1,9 +1,8 @@
 """Diagrams as text, `raft-threads diagram`, and the demo's --trace and --diagram (docs/trace-format.md)."""
 
-from __future__ import annotations
-
+from collections.abc import Callable
 from pathlib import Path
-from typing import Any, Callable
+from typing import Any
 from xml.etree import ElementTree
 
 import pytest

@@ -1,7 +1,5 @@
 """Space-time diagrams: what they show of a run, where it stands, and how it is drawn (§5)."""
 
-from __future__ import annotations
-
 import io
 import re
 from collections import Counter

@@ -1,7 +1,5 @@
 """docs/debugging.md can be followed literally: what it types into pdb is typed, and the answers are compared."""
 
-from __future__ import annotations
-
 import doctest
 import json
 import re

@@ -1,7 +1,5 @@
 """What the README and docs/ link to is there: files, their headings, and the names behind a link to a file."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

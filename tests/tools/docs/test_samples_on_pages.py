@@ -1,7 +1,5 @@
 """What the README and docs/ show is what one gets: lists, pictures, answers, a scenario, the paper's figures."""
 
-from __future__ import annotations
-
 import inspect
 import json
 import re

@@ -1,7 +1,5 @@
 """`run_demo.py exercise raft`: the file that a learner gets, and what `check` and `run` say of it."""
 
-from __future__ import annotations
-
 import io
 import os
 import re
@@ -9,7 +7,6 @@ import subprocess
 import sys
 from functools import reduce
 from pathlib import Path
-from typing import Optional
 
 import pytest
 from raft_mistakes import MISTAKES, RIGHT, file_with
@@ -54,7 +51,7 @@ def said_of(text: str, directory: Path) -> str:
     return out.getvalue()
 
 
-def blamed(text: str, directory: Path, *played: Schedule) -> Optional[str]:
+def blamed(text: str, directory: Path, *played: Schedule) -> str | None:
     """Return the function of a raft.py that is to blame in the first schedule that goes wrong; None if none does."""
     (directory / "raft.py").write_text(text, encoding="utf-8")
     functions = Functions(RaftFile(directory))
@@ -161,7 +158,7 @@ def test_a_mistake_is_found_in_its_own_stage_and_the_right_function_is_named(tmp
     ],
 )
 def test_of_to_save_and_restart_the_wrong_one_is_named_whatever_names_they_share(
-    tmp_path: Path, ours: str, theirs: str, function: Optional[str]
+    tmp_path: Path, ours: str, theirs: str, function: str | None
 ) -> None:
     assert blamed(OWN_NAMES.replace(ours, theirs, 1), tmp_path, a_voter_restarts, the_followers_crash) == function
 
@@ -171,7 +168,7 @@ def test_of_to_save_and_restart_the_wrong_one_is_named_whatever_names_they_share
     [("", "", None), ('"vote": me.voted_for', '"vote": None', "to_save"), ("me.log}", "[]}", "to_save")],
 )
 def test_to_save_is_checked_before_restart_is_written(
-    tmp_path: Path, ours: str, theirs: str, function: Optional[str]
+    tmp_path: Path, ours: str, theirs: str, function: str | None
 ) -> None:
     text = emptied(OWN_NAMES.replace(ours, theirs, 1), {"restart"})
     assert blamed(text, tmp_path, a_voter_restarts, the_followers_crash) == function
@@ -255,7 +252,7 @@ def test_a_stub_calls_optional_what_is_not_checked() -> None:
     ],
 )
 def test_a_green_file_is_told_in_one_line_what_it_leaves_out(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, ours: str, theirs: str, missing: Optional[str]
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, ours: str, theirs: str, missing: str | None
 ) -> None:
     """Other tests play the runs."""
     monkeypatch.setattr(check_stages, "_first_mistake", lambda *_, at_random: None)
@@ -273,7 +270,7 @@ def test_other_ways_are_right_too(tmp_path: Path, name: str) -> None:
 
 
 @pytest.mark.parametrize(("first", "to_blame"), [("request.prev_log_index", None), ("1", "append_entries")])
-def test_a_rejection_may_delete_the_conflict_but_no_more(tmp_path: Path, first: str, to_blame: Optional[str]) -> None:
+def test_a_rejection_may_delete_the_conflict_but_no_more(tmp_path: Path, first: str, to_blame: str | None) -> None:
     text = file_with("deletes a conflict while it rejects").replace("[request.prev_log_index :]", f"[{first} :]")
     assert blamed(text, tmp_path, schedules.a_conflicting_entry_is_newer) == to_blame
 

@@ -1,7 +1,5 @@
 """`exercise threads`: the learner writes five methods, the simulator checks them, and the same file runs for real."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

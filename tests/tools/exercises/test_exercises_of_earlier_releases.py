@@ -1,7 +1,5 @@
 """The exercise folders that an earlier release has made can still be checked."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

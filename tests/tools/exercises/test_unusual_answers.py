@@ -1,7 +1,5 @@
 """What `exercise check` says of answers with decorators, experiments, endless loops or breakpoints."""
 
-from __future__ import annotations
-
 import shlex
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The companion's figures: what is drawn is what the servers hold, and it is what the paper's figures show."""
 
-from __future__ import annotations
-
 import dis
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The lab without a browser: runs that can be played again, figures, schedules, traces, and what its server refuses."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import os

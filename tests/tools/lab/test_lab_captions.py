@@ -1,7 +1,5 @@
 """What a caption counts is what the picture shows: in each scene of each figure, as a browser draws it."""
 
-from __future__ import annotations
-
 import json
 import math
 import re

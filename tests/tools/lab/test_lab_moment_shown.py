@@ -1,7 +1,5 @@
 """Captions, cards, counters and buttons are true of the moment on screen: without a rule, and after a rewind."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

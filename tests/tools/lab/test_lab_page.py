@@ -1,7 +1,5 @@
 """The lab in a real browser, with mouse and keys: what a reader sees and does."""
 
-from __future__ import annotations
-
 import json
 import re
 import urllib.parse

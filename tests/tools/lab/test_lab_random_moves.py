@@ -3,8 +3,6 @@
 What the moment is comes from a second engine, which plays the page's link. `SEED=7 pytest ...` repeats the moves.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import random

@@ -1,7 +1,5 @@
 """What the lab says belongs to its picture: each notice and each card ends with its moment, and no click is dropped."""
 
-from __future__ import annotations
-
 import json
 import urllib.parse
 from collections.abc import Callable, Iterator

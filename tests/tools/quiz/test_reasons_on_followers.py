@@ -1,7 +1,5 @@
 """What the quiz says about a follower's options is true. Each is worked out here from the question's text alone."""
 
-from __future__ import annotations
-
 import re
 from functools import cache
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """T1 to T7: `rule`, `break` and `step` work for them, and the pictures in docs/ are today's."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`simulate --server`: a one-file server runs unchanged, its mistakes are found, and a correct one raises no alarm."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from contextlib import closing

@@ -1,16 +1,14 @@
 """One thread at a time: what is said of a run that cannot go on; kills; the same run from the same seed."""
 
-from __future__ import annotations
-
 import io
 import os
 import re
 import signal
 import threading
 import weakref
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import Any, Callable
+from typing import Any
 
 import pytest
 from bare_simulation import Simulation, simulation

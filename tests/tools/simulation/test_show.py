@@ -1,7 +1,5 @@
 """`cluster.show()`: the whole cluster on one screen, as you see it in a debugger (Fig. 2, Fig. 6)."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """`python -m raft_threads simulate` as people and scripts see it: output, exit codes, the same bytes each time."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -1,12 +1,9 @@
 """A simulated disk has the files of a real server, and a crash takes from it what was not synced (§5.5, §7)."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import Callable
 
 import pytest
 from bare_simulation import simulation

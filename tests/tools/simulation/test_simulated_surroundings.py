@@ -1,7 +1,5 @@
 """The simulated network and clocks do what real ones do, and no more (§5.1, §5.5)."""
 
-from __future__ import annotations
-
 import bdb
 import builtins
 import gc

@@ -3,11 +3,10 @@
 No program's outcome depends on the schedule; so the simulated ones run with calm and with hostile schedules.
 """
 
-from __future__ import annotations
-
 import threading
 import time
-from typing import Any, Callable
+from collections.abc import Callable
+from typing import Any
 
 import pytest
 from bare_simulation import simulation

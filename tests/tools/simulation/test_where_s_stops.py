@@ -58,7 +58,9 @@ def test_comments_decide_about_exactly_these_stops():
 
 
 def test_s_stops_on_every_line_on_which_a_server_releases_its_lock_to_block():
-    releases = re.compile(r"^ +with .*\.unlocked:|^ +[\w.]+\.(wake|is_free|step_ended|stopping_began)\.wait\(", re.M)
+    releases = re.compile(
+        r"^ +with .*\.unlocked:|^ +[\w.]+\.(wake|is_free|step_ended|stopping_began)\.wait\(", re.MULTILINE
+    )
     in_the_source = sum(
         len(releases.findall(path.read_text("utf-8"))) for path in ROOT.glob("raft_threads/server/**/*.py")
     )

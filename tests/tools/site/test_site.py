@@ -1,7 +1,5 @@
 """The web site: its pages lead somewhere and can be read without JavaScript; its clusters play without Python."""
 
-from __future__ import annotations
-
 import importlib.util
 import mimetypes
 import re

@@ -1,7 +1,5 @@
 """The site's puzzle and its lab: what a reader clicks there, with Python in the browser and without."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Python on the site: a reader changes a rule of the paper, and a cluster in the browser shows what that does."""
 
-from __future__ import annotations
-
 import ast
 import json
 import shutil

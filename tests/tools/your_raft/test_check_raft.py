@@ -4,8 +4,6 @@ Most programs run in virtual time, where a seed replays a run. A few are real pr
 repeated runs at the end. A failed test leaves its run in its temporary folder.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import signal

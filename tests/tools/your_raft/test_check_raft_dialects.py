@@ -1,7 +1,5 @@
 """What `check-raft` makes of other programs' messages, lines and answers. When in doubt, it raises no alarm."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What messages alone show of logs, votes and commits. Each mistake has a twin that is sound, and raises no alarm."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`check-raft` on programs that leave out fields: 0, false and [] as with Go's `omitempty`, or first_index."""
 
-from __future__ import annotations
-
 import pytest
 from planted_rafts import MISTAKES, OMITS_EMPTY, Variant, rule_named, without_states
 from virtual_rafts import check_virtually

@@ -1,7 +1,5 @@
 """The two classic mistakes of §8, in Rafts that forward requests: `check-raft` provokes them, and names the cause."""
 
-from __future__ import annotations
-
 import re
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Why a majority serves no clients: `check-raft` names the first step that does not happen, and the rule."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

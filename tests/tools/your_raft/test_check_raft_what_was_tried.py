@@ -1,7 +1,5 @@
 """A fault of `check-raft` counts as tried only if the messages showed its situation. Otherwise it runs again."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

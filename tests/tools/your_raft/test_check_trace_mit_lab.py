@@ -1,7 +1,5 @@
 """What sound solutions of MIT's Raft lab print raises no alarm. Each kind has a wrong twin, which still does."""
 
-from __future__ import annotations
-
 import json
 import re
 

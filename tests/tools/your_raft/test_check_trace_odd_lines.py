@@ -1,13 +1,12 @@
 """`check-trace` on lines that were not made for it: snapshots, no line ends, gaps, other names, other clocks."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys
+from collections.abc import Callable
 from itertools import accumulate, count
 from pathlib import Path
-from typing import Any, Callable, Optional
+from typing import Any
 
 import pytest
 import small_raft
@@ -102,7 +101,7 @@ def test_a_snapshot_replaces_entries_that_conflict_with_it(check: Check) -> None
     ids=["the snapshot", "the run ends", "entries instead", "a shorter snapshot"],
 )
 def test_a_follower_may_answer_install_snapshot_before_its_log_changes(
-    then: Optional[dict[str, Any]], code: int, check: Check
+    then: dict[str, Any] | None, code: int, check: Check
 ) -> None:
     said = check(
         line(1, "leader", commit_index=3, log=[1, 1, 1], time=1),

@@ -1,7 +1,5 @@
 """Mistakes that the lines of a single server prove (Fig. 2). Each has a sound twin, which raises no alarm."""
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -1,7 +1,5 @@
 """What `check-trace` says that a run has tried, and what it has not checked, is what the lines show."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

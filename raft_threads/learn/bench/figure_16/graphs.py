@@ -1,7 +1,5 @@
 """The two graphs of Fig. 16, cumulative percent over the time without a leader: as text, and as SVG (§9.3)."""
 
-from __future__ import annotations
-
 import importlib
 import math
 from bisect import bisect_right

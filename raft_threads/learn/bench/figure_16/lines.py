@@ -1,7 +1,5 @@
 """The lines of Fig. 16: a range of election timeouts each, and what the paper says of it (§9.3)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

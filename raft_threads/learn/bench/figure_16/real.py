@@ -4,8 +4,6 @@ What differs from the paper: a round trip over loopback takes some 0.1 ms instea
 disk, five processes share the cores, and all logs are equally long, so that each of the four that are left may win.
 """
 
-from __future__ import annotations
-
 import queue
 import random
 import re

@@ -1,13 +1,11 @@
 """What trials came to: samples, their statistics, and the file that keeps them (§9.3)."""
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, NamedTuple, Optional
+from typing import Any, NamedTuple
 
 from raft_threads.learn.bench.figure_16.lines import LINES, Line
 from raft_threads.server.system.streams import printable
@@ -26,7 +24,7 @@ class Sample(NamedTuple):
     `elections` is how many terms were begun for that; all but the last had no winner.
     """
 
-    downtime: Optional[float]
+    downtime: float | None
     elections: int
 
 

@@ -8,8 +8,6 @@ the paper's broadcast time of 15 ms.
 Each trial has a cluster of its own, so that its seed alone decides what happens, in any number of processes.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from typing import NamedTuple

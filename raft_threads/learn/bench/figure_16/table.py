@@ -1,7 +1,5 @@
 """The table: what was measured, line by line, above what the paper found (§9.3)."""
 
-from __future__ import annotations
-
 import math
 
 from raft_threads.learn.bench.figure_16.results import Measured, Results

@@ -1,7 +1,5 @@
 """Shows what a failed test was about, because `assert 4 == 1` alone tells a learner nothing."""
 
-from __future__ import annotations
-
 import inspect
 import textwrap
 from dataclasses import fields, is_dataclass

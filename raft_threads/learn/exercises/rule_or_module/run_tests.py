@@ -1,7 +1,5 @@
 """Runs the project's tests with the learner's functions, in stages."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess
@@ -11,7 +9,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Any, NamedTuple, Optional, TextIO
+from typing import Any, NamedTuple, TextIO
 
 from raft_threads.learn.exercises.earlier_folders import refuse_joined_at
 from raft_threads.learn.exercises.exercise import MODULES, PROJECT, TO_BE_WRITTEN, Exercise, functions_of, missing_in
@@ -112,7 +110,7 @@ def story_of_a_run(directory: Path) -> str:
 
 
 def run_process(
-    command: list[str], timeout: float, environment: Optional[dict[str, str]] = None
+    command: list[str], timeout: float, environment: dict[str, str] | None = None
 ) -> subprocess.CompletedProcess[str]:
     """Run `command` in the project. Raises TimeoutExpired after `timeout` seconds, not counting those of Ctrl-Z.
 
@@ -121,7 +119,7 @@ def run_process(
     streams: Any = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
     with subprocess.Popen(command, cwd=PROJECT, env=environment, text=True, errors="replace", **streams) as process:
 
-        def output_within(seconds: float) -> Optional[tuple[str, str]]:
+        def output_within(seconds: float) -> tuple[str, str] | None:
             with suppress(subprocess.TimeoutExpired):
                 return process.communicate(timeout=seconds)
             return None

@@ -1,7 +1,5 @@
 """Makes scratch copies: the project's files, without the functions of an exercise."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from pathlib import Path

@@ -3,8 +3,6 @@
 DIR is a scratch copy. `exercise check` runs this when a test fails. It prints nothing if no run goes wrong.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from contextlib import redirect_stdout

@@ -3,13 +3,11 @@
 The paper can't tell that, because our servers have more state than Fig. 2, such as the votes of a candidate.
 """
 
-from __future__ import annotations
-
 import ast
 import re
 import textwrap
 from collections.abc import Collection, Iterator, Sequence
-from functools import lru_cache
+from functools import cache
 
 from raft_threads.learn.exercises.exercise import PROJECT, functions_in
 from raft_threads.learn.rules.optional_parts import OptionalPart
@@ -63,7 +61,7 @@ def _functions_called_by(function: ast.FunctionDef) -> Iterator[str]:
                 yield called
 
 
-@lru_cache(maxsize=None)
+@cache
 def _our_names() -> set[str]:
     """Return the names of the functions, methods and classes in the paper's modules."""
     names = set()

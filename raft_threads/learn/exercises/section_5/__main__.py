@@ -3,8 +3,6 @@
 `exercise run DIR processes` starts such servers.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from pathlib import Path

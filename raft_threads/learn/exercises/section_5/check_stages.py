@@ -1,12 +1,10 @@
 """`exercise check DIR`, if DIR has a raft.py: plays runs, tries small cases, and tells of the first mistake."""
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import Optional, TextIO
+from typing import TextIO
 
 from raft_threads.cli.docstrings import docstring_of
 from raft_threads.cli.hints import hint
@@ -97,7 +95,7 @@ def check(directory: Path, out: TextIO) -> bool:
     return whole == len(new)
 
 
-def _first_mistake(bridge: Bridge, names: list[str], at_random: bool) -> Optional[_Found]:
+def _first_mistake(bridge: Bridge, names: list[str], at_random: bool) -> _Found | None:
     """Return a run or a single call that goes wrong. Random faults take longest, so they are last, and optional.
 
     Leave `bridge` as it was in that run, so that the run can be played again.
@@ -113,7 +111,7 @@ def _first_mistake(bridge: Bridge, names: list[str], at_random: bool) -> Optiona
     return first_trouble(at_random, schedules=())
 
 
-def _what_to_show(found: _Found, functions: Functions, new: Sequence[Sequence[str]]) -> tuple[_Found, Optional[_Found]]:
+def _what_to_show(found: _Found, functions: Functions, new: Sequence[Sequence[str]]) -> tuple[_Found, _Found | None]:
     """Return the run or case for the report, and a case to show below it, if any.
 
     The learner's prints and breakpoints see the first of these, but not the search for it.
@@ -132,7 +130,7 @@ def _what_to_show(found: _Found, functions: Functions, new: Sequence[Sequence[st
 
 def _prefer_a_wrong_function(
     found: _Found, functions: Functions, new: Sequence[Sequence[str]]
-) -> tuple[_Found, Optional[_Found]]:
+) -> tuple[_Found, _Found | None]:
     """Blame the first function that fails its own small cases, if one does. Return the run, the case, or both.
 
     A run alone can accuse a correct function, because ours in its place may happen to avoid that run.
@@ -175,7 +173,7 @@ def stage_of(found: _Found, functions: Functions, new: Sequence[Sequence[str]]) 
 
 
 def report_trouble(
-    stage: Stage, functions: Functions, names: list[str], found: _Found, out: TextIO, case: Optional[_Found] = None
+    stage: Stage, functions: Functions, names: list[str], found: _Found, out: TextIO, case: _Found | None = None
 ) -> None:
     """Tell what went wrong, and then, which takes a moment, which of the functions `names` is to blame.
 
@@ -234,7 +232,7 @@ class RunThatFailed(Run):
         return super().is_quiet(delivery) and (delivery.received or delivery.sent or 0) < self._matters_from
 
 
-def accusation(name: Optional[str], place: str, says: str) -> list[str]:
+def accusation(name: str | None, place: str, says: str) -> list[str]:
     """Return which function is to blame, its `place`, and what it must do."""
     if name is None:
         return ["No single function is to blame: several are wrong, or they don't work together."]

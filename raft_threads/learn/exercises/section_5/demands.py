@@ -5,8 +5,6 @@ Each function here has the name of the one that it checks. It gets the server be
 each choice meets the demand. `checked_calls.py` has checked already that a function changes only its own fields.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from raft_threads.learn.exercises.section_5.learner_api import CANDIDATE, FOLLOWER, LEADER, Reply, Request

@@ -1,9 +1,5 @@
 """What our `append_entries_reply` does, and a learner's need not. Without it, some entries are sent again."""
 
-from __future__ import annotations
-
-from typing import Optional
-
 from raft_threads.learn.exercises.section_5.checked_calls import Functions, Mistake, me_of
 from raft_threads.log import Log, LogEntry
 from raft_threads.messages import AppendEntries, AppendEntriesReply
@@ -22,7 +18,7 @@ def parts_missing_in(functions: Functions) -> list[str]:
     return [says for says, replies in REPLIES.items() if any(_next_index(functions, *each) != 4 for each in replies)]
 
 
-def _next_index(functions: Functions, match_index: int, prev_log_index: int, success: bool) -> Optional[int]:
+def _next_index(functions: Functions, match_index: int, prev_log_index: int, success: bool) -> int | None:
     """Return what becomes of a next_index of 4 after the reply to a heartbeat; None if the function fails."""
     log = Log(LogEntry(index, 1) for index in range(1, 5))
     leader = State("n1", ("n1", "n2", "n3"), 1, "n1", log, role=Role.LEADER)

@@ -1,9 +1,6 @@
 """Schedules for typical mistakes that those of the rule book don't show, and a check of the election timer."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
-from typing import Optional
 
 from raft_threads.learn.checks.properties import (
     ELECTION_SAFETY,
@@ -31,7 +28,7 @@ class TimerRule:
     Only for schedules in which no thread is interrupted. A server sets its timer just before it reports the message.
     """
 
-    kinds: Optional[EventKinds] = None
+    kinds: EventKinds | None = None
 
     def __init__(self) -> None:
         self._last: dict[str, Event] = {}
@@ -62,7 +59,7 @@ class TimerRule:
 class Endless:
     """An observer that ends a run in which servers do the same again and again."""
 
-    kinds: Optional[EventKinds] = None
+    kinds: EventKinds | None = None
 
     def __init__(self) -> None:
         self._left = 3000

@@ -1,12 +1,10 @@
 """Looks for a run in which the learner's functions go wrong, and for the function that is to blame."""
 
-from __future__ import annotations
-
 import io
 import traceback
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from functools import partial
-from typing import Callable, NamedTuple, Optional
+from typing import NamedTuple
 
 from raft_threads.learn.checks.properties import LINEARIZABILITY, LIVENESS
 from raft_threads.learn.exercises.section_5.checked_calls import Mistake
@@ -40,10 +38,10 @@ class Attempt(NamedTuple):
     """A run that can be played again: its story, and what plays it. It returns None if all is well."""
 
     story: str
-    play: Callable[[], Optional[Trouble]]
+    play: Callable[[], Trouble | None]
 
 
-def first_trouble(at_random: bool, schedules: Sequence[Schedule] = SCHEDULES) -> Optional[tuple[Attempt, Trouble]]:
+def first_trouble(at_random: bool, schedules: Sequence[Schedule] = SCHEDULES) -> tuple[Attempt, Trouble] | None:
     """Play all `schedules`, and then random faults if `at_random`; return the first run that goes wrong, or None.
 
     A schedule ends at the first step that breaks a rule. Where that happens, play the schedules again, until
@@ -58,7 +56,7 @@ def first_trouble(at_random: bool, schedules: Sequence[Schedule] = SCHEDULES) ->
     return first_of(Attempt(f"Random faults, seed {seed}.", partial(simulate, seed)) for seed in seeds)
 
 
-def first_of(attempts: Iterable[Attempt]) -> Optional[tuple[Attempt, Trouble]]:
+def first_of(attempts: Iterable[Attempt]) -> tuple[Attempt, Trouble] | None:
     """Return the first attempt that goes wrong, and its trouble; None if none does."""
     for attempt in attempts:
         trouble = attempt.play()
@@ -67,14 +65,14 @@ def first_of(attempts: Iterable[Attempt]) -> Optional[tuple[Attempt, Trouble]]:
     return None
 
 
-def play(schedule: Schedule, strict: bool) -> Optional[Trouble]:
+def play(schedule: Schedule, strict: bool) -> Trouble | None:
     """Play a schedule. If `strict`, stop at the first step that breaks a rule, else once Fig. 3 is lost."""
     Mistake.first = None
     outcome = play_schedule.play(schedule, checks=strict, observers=[Endless(), *([TimerRule()] if strict else [])])
     return None if outcome.error is None else trouble_of(Mistake.first or outcome.error, outcome.recorded)
 
 
-def simulate(seed: int) -> Optional[Trouble]:
+def simulate(seed: int) -> Trouble | None:
     """Play a seed of random faults."""
     lines = io.StringIO()
     plan = simulation.Plan(seed, servers=(3, 5, 4)[seed % 3], seconds=RANDOM_SECONDS, profile="figure-2")
@@ -104,7 +102,7 @@ def trouble_of(error: Exception, trace: Trace) -> Trouble:
 
 def function_to_blame(
     use: Callable[[Iterable[str]], None], written: Sequence[str], attempt: Attempt, trouble: Trouble
-) -> Optional[str]:
+) -> str | None:
     """Return the function to blame for `trouble` among those `written`; None if it can't be found.
 
     Play the run again with ours in place of one of them, the newest first. If that does not help, several are wrong:

@@ -1,12 +1,10 @@
 """Calls each written function on its small cases, and shows the smallest one in which it doesn't meet a demand."""
 
-from __future__ import annotations
-
 import textwrap
-from collections.abc import Collection, Iterator, Mapping, Sequence, Set
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence, Set
 from copy import copy
 from functools import partial
-from typing import Any, Callable, Optional
+from typing import Any
 
 from raft_threads.learn.exercises.section_5 import demands, small_cases
 from raft_threads.learn.exercises.section_5.bridge import Bridge
@@ -43,12 +41,12 @@ class WrongCase(Trouble):
     """A single call that doesn't meet a demand. Its `detail` is ready to print, and its trace is empty."""
 
 
-def first_wrong_case(functions: Functions, names: Collection[str]) -> Optional[tuple[Attempt, Trouble]]:
+def first_wrong_case(functions: Functions, names: Collection[str]) -> tuple[Attempt, Trouble] | None:
     """Return the smallest wrong case of the first of these functions that has one; None if none has."""
     return first_of(call for name in CASES if name in names for call in _calls_of(functions, name))
 
 
-def first_wrong_function(functions: Functions, suspects: Sequence[str]) -> Optional[tuple[Attempt, Trouble]]:
+def first_wrong_function(functions: Functions, suspects: Sequence[str]) -> tuple[Attempt, Trouble] | None:
     """Return the smallest case of the first suspect that is wrong by itself; None if none is. The trouble names it.
 
     The case must fail among our functions, because the suspect may call a wrong one of the learner's. It must also fail
@@ -83,7 +81,7 @@ def _size_of(case: Case) -> tuple[int, int, int]:
     return len(me.servers), len(me.log) + len(entries), me.current_term
 
 
-def _try_case(functions: Functions, name: str, me: Box, arguments: Mapping[str, Any]) -> Optional[Trouble]:
+def _try_case(functions: Functions, name: str, me: Box, arguments: Mapping[str, Any]) -> Trouble | None:
     """Return the case and the first demand that it doesn't meet; None if it meets all."""
     try:
         state = _state_of(me, functions)

@@ -1,7 +1,5 @@
 """Ends a function of the learner that does not return."""
 
-from __future__ import annotations
-
 from contextlib import AbstractContextManager
 
 from raft_threads.learn.simulation.watchdog import INTERVAL, Calls

@@ -1,12 +1,9 @@
 """`run_demo.py exercise threads DIR`, and `check` and `solution` for what is written there."""
 
-from __future__ import annotations
-
 import ast
 import textwrap
 from bdb import BdbQuit
 from pathlib import Path
-from typing import Optional
 
 from raft_threads.cli.hints import hint, page
 from raft_threads.cli.paragraphs import wrapped
@@ -76,7 +73,7 @@ changes first, return False, because a new leader may replace the entry.""",
 }
 
 
-def main(what: str, where: Optional[Path], name: Optional[str]) -> Optional[int]:
+def main(what: str, where: Path | None, name: str | None) -> int | None:
     """Run `exercise WHAT WHERE NAME` if it is about a learner's server.py; return the exit code, or None if it is not.
 
     Raises ExerciseError.

@@ -1,7 +1,5 @@
 """The seven rules of threads, which are not in the paper. Each is an edit of `first_server.py`, and a seed."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import NamedTuple
 

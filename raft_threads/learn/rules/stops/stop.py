@@ -1,7 +1,5 @@
 """The record of a stop: which test `step` opens for a rule, at which call it stops, and what it shows there."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 

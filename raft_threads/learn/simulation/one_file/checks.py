@@ -1,7 +1,5 @@
 """Hands the servers' states to the checker of Fig. 2 and Fig. 3, together with what each must find on its disk."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Any
 

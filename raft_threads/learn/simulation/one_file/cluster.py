@@ -1,14 +1,12 @@
 """Starts a file's servers, gives them commands, and checks that they make progress."""
 
-from __future__ import annotations
-
 import math
 import os
 import sys
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import partial
-from typing import Any, Callable, Optional
+from typing import Any
 
 from raft_threads.learn.checks.states import ServerState
 from raft_threads.learn.simulation.debuggers import debugger_behind
@@ -72,7 +70,7 @@ class Cluster(World):
 
     # Servers and clients
 
-    def start(self, name: str, main: Optional[Callable[[Any], None]] = None) -> None:
+    def start(self, name: str, main: Callable[[Any], None] | None = None) -> None:
         """Execute the file in a new process, and make its server; or else call `main` with the module."""
         beside = partial(real_file_in, os.path.dirname(self.program.path))
         disk = self.disks[name] = self.disks.get(name) or Disk(f"{self.folder}/{len(self.disks)}", beside)

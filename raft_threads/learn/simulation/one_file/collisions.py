@@ -3,10 +3,8 @@
 A step is known by its position among the steps of its server.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
-from typing import NamedTuple, Optional
+from typing import NamedTuple
 
 from raft_threads.learn.simulation.one_file import records as kind
 from raft_threads.learn.simulation.one_file.records import ServerThread, Step
@@ -73,7 +71,7 @@ class Collision(NamedTuple):
     gap: dict[str, int]
 
 
-def find_collision(thread: ServerThread, since: int, until: Optional[int] = None) -> Optional[Collision]:
+def find_collision(thread: ServerThread, since: int, until: int | None = None) -> Collision | None:
     """Return the change that best explains why `thread` acted on something outdated, from `since` to `until`."""
     steps = thread.process.steps
     own = [at for at in steps_of(thread) if at >= since and (until is None or at <= until)]
@@ -98,7 +96,7 @@ def _is_end_of_put(step: Step) -> bool:
     return step.kind == kind.DONE and not step.lines
 
 
-def _change_that_matters(steps: Sequence[Step], own: list[int], others: list[int]) -> Optional[int]:
+def _change_that_matters(steps: Sequence[Step], own: list[int], others: list[int]) -> int | None:
     """Return which step of the other threads did the most to outdate what a thread had read."""
     changes = of_kind(steps, others, kind.WRITE)
     notifications = of_kind(steps, others, kind.NOTIFY)

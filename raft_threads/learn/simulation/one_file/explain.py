@@ -3,12 +3,10 @@
 `collisions.py` finds the threads that collided. `stalls.py` explains a cluster that is stuck.
 """
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Mapping, Sequence
-from typing import NamedTuple, Optional
+from typing import NamedTuple
 
 from raft_threads.cli.commands import sentence_of_rule
 from raft_threads.learn.simulation.one_file import records as kind
@@ -102,7 +100,7 @@ def shortened(code: str) -> str:
     return code if len(code) <= LANE - 5 else code[: LANE - 8] + "..."
 
 
-def collision(thread: ServerThread, mistake: Mistake, since: Optional[int] = None) -> Optional[Mistake]:
+def collision(thread: ServerThread, mistake: Mistake, since: int | None = None) -> Mistake | None:
     """Return `mistake` with the thread that changed the state after `thread` had read it, or None if there is none.
 
     Look at the steps from position `since` on, or else at the last two times that `thread` held the lock.
@@ -173,7 +171,7 @@ def _checks_again(since_wait: Sequence[Step], request: Step, sources: Mapping[st
     return has_left_a_loop or ".wait_for(" in sources[file][number - 1]
 
 
-def unchecked_request(thread: ServerThread, mistake: Mistake) -> Optional[Mistake]:
+def unchecked_request(thread: ServerThread, mistake: Mistake) -> Mistake | None:
     """Return `mistake` with a change of role or term between `thread`'s last check and its request; or else None.
 
     This is for requests that `vote_request` has not made, such as one that a server builds by hand.
@@ -217,7 +215,7 @@ def without_the_lock(earlier: Step, later: Step) -> Mistake:
     return Mistake(f"{sentence} {why}", [*takes[-1:], careful, careless], ["T1"])
 
 
-def not_committed(command: str, process: Process) -> Optional[Mistake]:
+def not_committed(command: str, process: Process) -> Mistake | None:
     """Return that `put` has returned True too early, or for an entry that is gone.
 
     Return None if another thread has just committed it. The checker judges that commit when that thread is done.

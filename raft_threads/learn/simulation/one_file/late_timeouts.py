@@ -3,8 +3,6 @@
 That is a `Timer` that fires just as it is cancelled, or a timeout that waits in a queue.
 """
 
-from __future__ import annotations
-
 from raft_threads.learn.simulation.one_file import stalls
 from raft_threads.learn.simulation.one_file.cluster import Cluster
 from raft_threads.learn.simulation.one_file.records import Line

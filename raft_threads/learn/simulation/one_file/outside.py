@@ -4,13 +4,11 @@ Python announces each such call to an audit hook, whichever module makes it. A h
 for the rest of the process, and does nothing outside of a server's thread.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import threading
 from functools import cache
-from typing import Any, Optional
+from typing import Any
 
 from raft_threads.learn.simulation.one_file.world import World
 
@@ -48,7 +46,7 @@ def _is_in_a_server() -> bool:
     return is_running and not world.is_looking()
 
 
-def _harm_to_a_file(event: str, arguments: tuple[Any, ...]) -> Optional[str]:
+def _harm_to_a_file(event: str, arguments: tuple[Any, ...]) -> str | None:
     if isinstance(arguments[0], int) or (event == "open" and not arguments[2] & _WRITES):
         return None
     path = os.fsdecode(arguments[0])

@@ -1,12 +1,10 @@
 """The picture of an interleaving, as text and as SVG: one lane for each thread, and time runs downwards."""
 
-from __future__ import annotations
-
 import math
 import textwrap
 from collections.abc import Iterator, Sequence
 from itertools import zip_longest
-from typing import NamedTuple, Optional
+from typing import NamedTuple
 
 from raft_threads.learn.diagrams.style import CANDIDATE, LEADER
 from raft_threads.learn.diagrams.svg import escaped
@@ -61,7 +59,7 @@ class Picture(NamedTuple):
             left = lanes[: (len(lanes) + 1) // 2]
         return [left, [lane for lane in lanes if lane not in left]]
 
-    def _rows_by_lane(self) -> list[list[Optional[Row]]]:
+    def _rows_by_lane(self) -> list[list[Row | None]]:
         """Return each lane's rows. Two lanes share their time, so each has a gap where the other one takes a step."""
         rows = list(self.wrapped())
         lanes = range(len(self.lanes))
@@ -95,7 +93,7 @@ class Picture(NamedTuple):
         head = f'<svg xmlns="http://www.w3.org/2000/svg" {size} viewBox="0 0 {width} {height}" {font}>'
         return "\n".join([head, f'<title>{escaped(caption)}</title><rect {size} fill="#fff"/>', *parts, "</svg>\n"])
 
-    def _boxes(self, rows: list[list[Optional[Row]]]) -> dict[int, _Box]:
+    def _boxes(self, rows: list[list[Row | None]]) -> dict[int, _Box]:
         """Return where each lane is in the SVG. Lanes are further apart if there are arrows to draw between them."""
         boxes: dict[int, _Box] = {}
         gap, left = _ARROW if self.arrows else 0, MARGIN + 6
@@ -118,7 +116,7 @@ class _Box(NamedTuple):
     bottom: int
 
 
-def _cell(row: Optional[Row]) -> str:
+def _cell(row: Row | None) -> str:
     return f"{row.line:3} {row.code}{'   ' * bool(row.code)}{row.note}".rstrip() if row else ""
 
 
@@ -126,7 +124,7 @@ def _text(x: int, y: int, text: str, style: str = "") -> str:
     return f'<text x="{x}" y="{y + 4}" {style}>{escaped(text)}</text>'
 
 
-def _lane(name: str, rows: list[Optional[Row]], box: _Box) -> Iterator[str]:
+def _lane(name: str, rows: list[Row | None], box: _Box) -> Iterator[str]:
     """Yield a thread's name, its line of life, and its steps. A bar goes from each step to the next one."""
     x = box.left
     yield _text(x - 6, box.top, name, 'font-weight="bold"')

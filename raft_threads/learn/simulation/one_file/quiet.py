@@ -3,10 +3,6 @@
 In the rest of a run, the next command or the reply of a spare server can wake a thread that waits for too much.
 """
 
-from __future__ import annotations
-
-from typing import Optional
-
 from raft_threads.learn.simulation.one_file import stalls
 from raft_threads.learn.simulation.one_file.cluster import Cluster
 from raft_threads.learn.simulation.one_file.explain import Mistake
@@ -32,7 +28,7 @@ def commit_one_command(run: Cluster) -> None:
     run.fail(mistakes[0])
 
 
-def _elect_a_leader(run: Cluster) -> Optional[Mistake]:
+def _elect_a_leader(run: Cluster) -> Mistake | None:
     """Return why no leader is elected, or why it doesn't last for an election timeout; None if it does."""
 
     def has_a_leader() -> bool:
@@ -48,7 +44,7 @@ def _elect_a_leader(run: Cluster) -> Optional[Mistake]:
     return None
 
 
-def _put_once(run: Cluster) -> Optional[Mistake]:
+def _put_once(run: Cluster) -> Mistake | None:
     """Return why the leader's `put` doesn't return True; None if it does."""
     run.put(run.running[run.leader()])
     put = run.puts[-1]
@@ -79,7 +75,7 @@ def commit_the_first_of_two(run: Cluster) -> None:
             run.fail(mistake)
 
 
-def _wait_for(run: Cluster, put: ServerThread, demand: str) -> Optional[Mistake]:
+def _wait_for(run: Cluster, put: ServerThread, demand: str) -> Mistake | None:
     """Return the `demand`, and why `put` doesn't return; None if it does."""
     if run.run_until(lambda: put.task.done, run.progress_timeout(), puts=False):
         return None

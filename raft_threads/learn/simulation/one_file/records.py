@@ -1,10 +1,9 @@
 """What a run remembers of the servers and their threads: enough to check them, and to explain a mistake."""
 
-from __future__ import annotations
-
 import os
+from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Any, Callable, NamedTuple, Optional
+from typing import Any, NamedTuple
 
 from raft_threads.learn.simulation.scheduler import Group, Task
 from raft_threads.messages import RequestVote
@@ -51,7 +50,7 @@ class Process(Group):
         self.steps: list[Step] = []
         self.steps_looked_at = 0
         # The locks that were held at every change of the state so far. That is how we know which one is "the lock".
-        self.guards: Optional[set[Any]] = None
+        self.guards: set[Any] | None = None
         # The threads that have changed the state, and may not be done with it.
         self.writers: list[ServerThread] = []
         # For each set of locks under which the state was changed, the last such change by each kind of thread.
@@ -61,7 +60,7 @@ class Process(Group):
         # By name, the last step of the last thread that has ended.
         self.ended: dict[str, Step] = {}
         # When it last heard from its leader, and in which step.
-        self.heard: Optional[tuple[int, Step]] = None
+        self.heard: tuple[int, Step] | None = None
         # As times and positions among its steps: its last change of role or election, and each of its elections.
         self.last_move = (0, 0)
         self.elections: list[tuple[int, int]] = []
@@ -74,7 +73,7 @@ class Process(Group):
         # What it has assigned to `sys.stdout` and `sys.stderr`, by their names.
         self.streams: dict[str, Any] = {}
         self.sockets: list[Any] = []
-        self.socket_timeout: Optional[float] = None
+        self.socket_timeout: float | None = None
         # The threads that wait for the network, each with a function that says whether its wait is over.
         self.receivers: dict[Task, Callable[[], Any]] = {}
 
@@ -107,12 +106,12 @@ class ServerThread:
     accepts: bool = False
     # While it waits on a condition: its lock. Without a time limit also the predicate, and since when that is true.
     waits_on: Any = None
-    waits_for: Optional[Callable[[], Any]] = None
-    true_since_ns: Optional[int] = None
+    waits_for: Callable[[], Any] | None = None
+    true_since_ns: int | None = None
     # The line of its own function in which it took its last step.
     last_lines: tuple[Line, ...] = ()
     # The thread for whose end it waits.
-    joins: Optional[ServerThread] = None
+    joins: ServerThread | None = None
     # Whether its latest call to take a lock was a bare `acquire`, and not a `with`.
     calls_acquire: bool = False
     # Whether a notification has ended its last wait, and we see no loop around that wait.

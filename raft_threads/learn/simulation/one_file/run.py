@@ -1,12 +1,9 @@
 """Runs one seed: which faults the servers get, and in which order."""
 
-from __future__ import annotations
-
 import os
 from contextlib import ExitStack, closing
 from functools import partial
 from tempfile import TemporaryDirectory
-from typing import Optional
 
 from raft_threads.learn.simulation.debuggers import known_at_every_prompt
 from raft_threads.learn.simulation.one_file import explain, late_timeouts, quiet, stalls
@@ -28,7 +25,7 @@ _LONGEST_PUT, _LONGEST_ISOLATION = 30, 10.5
 class Run(Cluster):
     """One seed. The main thread plays the clients and the bad luck."""
 
-    def play(self) -> Optional[Mistake]:
+    def play(self) -> Mistake | None:
         """Return the first mistake, if there is one. Raises CannotSimulate."""
         World.current = self
         keep_servers_inside()

@@ -1,7 +1,5 @@
 """Ends a run whose running thread never comes back to the simulator: it loops, or it waits for something real."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Hashable
 from contextlib import AbstractContextManager

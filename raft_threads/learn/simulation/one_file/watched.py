@@ -1,7 +1,5 @@
 """A server's State and Log, changed so that they tell the world of each use."""
 
-from __future__ import annotations
-
 import sys
 from functools import partial
 from typing import Any

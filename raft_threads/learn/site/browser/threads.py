@@ -3,14 +3,13 @@
 Import this before the first cluster starts. `page/worker.js` starts the stacks.
 """
 
-from __future__ import annotations
-
 import itertools
 import logging
+from collections.abc import Callable
 from contextlib import nullcontext
 from threading import current_thread
 from types import SimpleNamespace
-from typing import Any, Callable, Optional
+from typing import Any
 
 import js  # type: ignore[import-not-found]
 from pyodide.ffi import create_proxy, run_sync  # type: ignore[import-not-found]
@@ -49,7 +48,7 @@ class Thread:
 
     def __init__(self, target: Callable[..., Any], args: Any, name: str, daemon: bool) -> None:
         self._target, self._args, self.name = target, args, name
-        self.ident: Optional[int] = None
+        self.ident: int | None = None
         self._ended = js.promiseToWake()
 
     def start(self) -> None:

@@ -4,8 +4,6 @@ A rule that is left out, and a figure without the no-op, replace functions for a
 replaced only while that run goes on.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

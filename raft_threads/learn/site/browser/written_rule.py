@@ -4,7 +4,6 @@ The reader's loops are counted. A page has no other thread that could end one, a
 count is the same on a slow machine.
 """
 
-from __future__ import annotations
 import __future__
 
 import ast
@@ -13,7 +12,7 @@ import traceback
 from collections.abc import Iterator
 from contextlib import contextmanager
 from types import FunctionType
-from typing import Any, Optional
+from typing import Any
 
 from raft_threads.learn.rules import RULES, resolve
 
@@ -25,7 +24,7 @@ FILE = "your rule"
 class Unusable(Exception):
     """The reader's text can't take the place of the rule. `line` is the one to look at, if there is one."""
 
-    def __init__(self, says: str, line: Optional[int] = None) -> None:
+    def __init__(self, says: str, line: int | None = None) -> None:
         super().__init__(says)
         self.line = line
 
@@ -123,7 +122,7 @@ def in_place(rule_id: str, text: str) -> Iterator[None]:
         names.update(before)
 
 
-def line_of(error: BaseException) -> Optional[int]:
+def line_of(error: BaseException) -> int | None:
     """Return the reader's line at which an error was raised, if it was in the reader's text."""
     lines = [frame.lineno for frame in traceback.extract_tb(error.__traceback__) if frame.filename == FILE]
     return lines[-1] if lines else None

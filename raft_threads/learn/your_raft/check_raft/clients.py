@@ -1,7 +1,5 @@
 """The clients of Maelstrom's workload lin-kv: what they ask, and what the answers mean for their history (§8)."""
 
-from __future__ import annotations
-
 import json
 import random
 import re

@@ -1,7 +1,5 @@
 """`raft-threads check-raft PROGRAM`: run a Raft in a bad network, and name the rule that it breaks."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import sys

@@ -3,8 +3,6 @@
 We count the most that a message can mean, so that no program is blamed for a majority that it really had.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from typing import NamedTuple
 

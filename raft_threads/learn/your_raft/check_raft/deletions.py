@@ -3,11 +3,8 @@
 Messages show a shorter log only when its server runs for election, which may be thousands of lines after the cause.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from typing import Optional
 
 from raft_threads.learn.checks.facts import Finding
 from raft_threads.learn.checks.states import Entry
@@ -50,7 +47,7 @@ def _accepted_by(server: str, traffic: Sequence[Step]) -> Iterator[Step]:
     """Yield the arrival of each AppendEntries that `server` has certainly accepted."""
     # By leader: the requests since the server last had answered all, and its answers that name no request.
     requests: dict[str, list[Step]] = defaultdict(list)
-    answers: dict[str, list[Optional[bool]]] = defaultdict(list)
+    answers: dict[str, list[bool | None]] = defaultdict(list)
     for step in traffic:
         message = step.message
         if step.what == KILLED and message.sender == server:

@@ -1,7 +1,5 @@
 """Finds the first exception that each server prints. It often ends one thread, while the process lives on."""
 
-from __future__ import annotations
-
 import re
 
 from raft_threads.server.system.streams import printable

@@ -3,10 +3,6 @@
 By Log Matching (§5.3), an index and a term name an entry and all entries before it. So a log is its last `Entry`.
 """
 
-from __future__ import annotations
-
-from typing import Optional
-
 from raft_threads.learn.checks.logs import is_part
 from raft_threads.learn.checks.states import UNKNOWN, Entry
 from raft_threads.learn.your_raft.check_raft.log_numbering import Numbering
@@ -33,7 +29,7 @@ class KnownLogs:
         # By index and term.
         self._entries: dict[tuple[int, int], Entry] = {}
         # By candidate and term: the log with which it ran, or None if we can't tell.
-        self.of_candidates: dict[tuple[str, int], Optional[Entry]] = {}
+        self.of_candidates: dict[tuple[str, int], Entry | None] = {}
         # By term: its leader, and that leader's log as far as it has shown.
         self.leaders: dict[int, str] = {}
         self.of_leaders: dict[int, Entry] = {}
@@ -49,13 +45,13 @@ class KnownLogs:
         last_index = request.prev_log_index + len(request.entries)
         return self._entry(last_index, request.entries[-1].term) or self.empty
 
-    def see_candidate(self, request: RequestVote, may_have: dict[int, Entry]) -> Optional[Entry]:
+    def see_candidate(self, request: RequestVote, may_have: dict[int, Entry]) -> Entry | None:
         """Note an election, and return the candidate's log; None if we can't read last_log_index yet."""
         log = self._log_of_candidate(request, may_have)
         self.of_candidates[request.candidate_id, request.term] = log
         return log
 
-    def _log_of_candidate(self, request: RequestVote, may_have: dict[int, Entry]) -> Optional[Entry]:
+    def _log_of_candidate(self, request: RequestVote, may_have: dict[int, Entry]) -> Entry | None:
         if self._numbering.last_index_offset is None:
             return None
         if request.last_log_term <= 0:
@@ -100,7 +96,7 @@ class KnownLogs:
             log = self._append(log, entry.term)
         return log
 
-    def _unsent_entry(self, server: str, index: int, term: int, may_have: dict[int, Entry]) -> Optional[Entry]:
+    def _unsent_entry(self, server: str, index: int, term: int, may_have: dict[int, Entry]) -> Entry | None:
         """Return an entry that this server may have created without sending it; None if it has not led that term."""
         if not self._may_have_led(server, term):
             return None
@@ -120,11 +116,11 @@ class KnownLogs:
         has_run = (server, term) in self.of_candidates
         return has_run and self.leaders.get(term, server) == server
 
-    def _log_in_term(self, leader: str, term: int) -> Optional[Entry]:
+    def _log_in_term(self, leader: str, term: int) -> Entry | None:
         """Return the log that a leader has shown in its term, or else the one with which it ran."""
         return self.of_leaders.get(term) or self.of_candidates[leader, term]
 
-    def _entry(self, index: int, term: int) -> Optional[Entry]:
+    def _entry(self, index: int, term: int) -> Entry | None:
         if index == self.empty.index and term <= 0:
             return self.empty
         return self._entries.get((index, term))
@@ -140,7 +136,7 @@ class KnownLogs:
         return entry
 
 
-def longer(log: Entry, other: Optional[Entry]) -> Entry:
+def longer(log: Entry, other: Entry | None) -> Entry:
     """Return the longer one of two logs, of which one is a part of the other."""
     if other is None or log.index > other.index:
         return log

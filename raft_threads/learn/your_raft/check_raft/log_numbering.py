@@ -1,8 +1,6 @@
 """Learns how a program numbers its log. Programs start at 0 or at 1, and some send a length instead of an index."""
 
-from __future__ import annotations
-
-from typing import NamedTuple, Optional
+from typing import NamedTuple
 
 from raft_threads.learn.your_raft.check_raft.traffic import Message
 from raft_threads.messages import AppendEntries, RequestVote
@@ -15,7 +13,7 @@ class Numbering(NamedTuple):
     empty: int
     # What to subtract from leader_commit, and from last_log_index. None: that isn't known, so don't use the field.
     commit_offset: int
-    last_index_offset: Optional[int]
+    last_index_offset: int | None
 
 
 class NumberingLearner:
@@ -29,11 +27,11 @@ class NumberingLearner:
         # By candidate and term: its RequestVote, until we have compared that with its entries.
         self._vote_requests: dict[tuple[str, int], RequestVote] = {}
         # The lowest leader_commit of the run, which is how the program says "nothing is committed".
-        self._lowest_commit: Optional[int] = None
+        self._lowest_commit: int | None = None
         # The entry before the first one that a leader has created in this run.
-        self._start_of_run: Optional[_Position] = None
+        self._start_of_run: _Position | None = None
         # What each comparison has given for last_index_offset. None: the two messages meant different entries.
-        self._offsets: set[Optional[int]] = set()
+        self._offsets: set[int | None] = set()
 
     def see(self, message: Message) -> None:
         """Note a message that is sent."""
@@ -58,7 +56,7 @@ class NumberingLearner:
         else:
             self._offsets.add(None)
 
-    def numbering(self) -> Optional[Numbering]:
+    def numbering(self) -> Numbering | None:
         """Return what is known so far. None: no entries were sent yet, or the logs were not empty at the start."""
         if self._start_of_run is None or self._lowest_commit is None:
             return None
@@ -68,7 +66,7 @@ class NumberingLearner:
         commit_offset = max(0, self._lowest_commit - empty)
         return Numbering(empty, commit_offset, self._last_index_offset())
 
-    def _last_index_offset(self) -> Optional[int]:
+    def _last_index_offset(self) -> int | None:
         """Return the offset if all comparisons agree on it, and another way of counting can explain it."""
         for offset in (-1, 0, 1):
             if self._offsets == {offset}:

@@ -1,11 +1,9 @@
 """What Maelstrom demands of a server's messages. It stops at such a mistake, or waits in vain for the answer."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Sequence
-from typing import Any, Optional
+from typing import Any
 
 from raft_threads.learn.checks.histories import READ
 
@@ -40,7 +38,7 @@ def wrong_answer(request: str, body: dict[str, Any]) -> str:
     return ""
 
 
-def may_expect_n0(names: Sequence[str], complaints: str, at_the_start: Optional[str] = None) -> bool:
+def may_expect_n0(names: Sequence[str], complaints: str, at_the_start: str | None = None) -> bool:
     """Return whether the program may have failed because our servers' names start at n1.
 
     If it has served clients, a bad index only counts among the complaints `at_the_start`, before that.

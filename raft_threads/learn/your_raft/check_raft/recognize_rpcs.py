@@ -4,12 +4,10 @@ The protocol leaves these messages to each program. A wrong guess would be a fal
 delivered, but neither judged nor drawn.
 """
 
-from __future__ import annotations
-
 import re
 from functools import lru_cache
 from itertools import count
-from typing import Any, Optional, Union
+from typing import Any
 
 from raft_threads.learn.your_raft.check_raft.traffic import Message, Rpc
 from raft_threads.log import LogEntry
@@ -68,9 +66,9 @@ class _OmittedFields:
         # By the type of a reply and of its request: the flags with which such replies have answered.
         self._flags: dict[tuple[str, type], set[str]] = {}
 
-    def index_in(self, fields: Fields, pattern: str) -> Optional[int]:
+    def index_in(self, fields: Fields, pattern: str) -> int | None:
         """Return the index in a request. A missing one is 0, unless a field that we don't know may stand for it."""
-        index: Optional[int] = fields.get(pattern, int)
+        index: int | None = fields.get(pattern, int)
         if index == 0:
             self._never_omitted.add(pattern)
         if index is not None:
@@ -131,11 +129,11 @@ class Messages:
         unread = has_snapshot or len(values) != len(rpc.request.entries)
         return Message(sender, receiver, kind_of(body), rpc, has_unread_entries=unread)
 
-    def read(self, sender: str, receiver: str, body: dict[str, Any]) -> Optional[Rpc]:
+    def read(self, sender: str, receiver: str, body: dict[str, Any]) -> Rpc | None:
         """Return a message as the paper has it, or None."""
         return self._read(sender, receiver, body, Fields(body))
 
-    def _read(self, sender: str, receiver: str, body: dict[str, Any], fields: Fields) -> Optional[Rpc]:
+    def _read(self, sender: str, receiver: str, body: dict[str, Any], fields: Fields) -> Rpc | None:
         name = letters(str(body.get("type")))
         term = fields.get("(current|candidate|leader)?term", int)
         if term is None or re.search("group|shard|partition", " ".join(fields.all)):  # several Rafts
@@ -165,7 +163,7 @@ class Messages:
             return Rpc(request, RequestVoteReply(term, fields.get(".*grant.*", bool, yes)))
         return Rpc(request, AppendEntriesReply(term, fields.get("success", bool, yes)))
 
-    def _request(self, sender: str, name: str, term: int, fields: Fields) -> Union[RequestVote, AppendEntries, None]:
+    def _request(self, sender: str, name: str, term: int, fields: Fields) -> RequestVote | AppendEntries | None:
         last, previous = fields.get(_LAST_INDEX, int), None
         if re.fullmatch(REQUEST_VOTE, name):
             last = self._omitted.index_in(fields, _LAST_INDEX)
@@ -195,9 +193,9 @@ def kind_of(body: dict[str, Any]) -> str:
     return printable(kind[:40])
 
 
-def answer_in(fields: Fields, rpc: Rpc) -> Optional[bool]:
+def answer_in(fields: Fields, rpc: Rpc) -> bool | None:
     """Return whether a reply says yes. Without the field of Fig. 2, all its flags must agree."""
-    answer: Optional[bool] = fields.get(".*grant.*" if isinstance(rpc.request, RequestVote) else "success", bool)
+    answer: bool | None = fields.get(".*grant.*" if isinstance(rpc.request, RequestVote) else "success", bool)
     flags = {value for value in fields.all.values() if isinstance(value, bool)}
     return flags.pop() if answer is None and len(flags) == 1 else answer
 

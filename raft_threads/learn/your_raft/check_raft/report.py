@@ -1,13 +1,11 @@
 """Asks the checkers of states and of histories about a run, and says what they have found."""
 
-from __future__ import annotations
-
 import json
 import math
 import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
-from typing import Any, Optional
+from typing import Any
 
 from raft_threads.cli.hints import page
 from raft_threads.learn.checks.command import summary
@@ -44,7 +42,7 @@ class Result:
         impossible = cluster.record.logs.first_impossible_request()
         wrong = [verdict for verdict in wrong if not impossible or verdict.findings[0].later.place < impossible.place]
         self._broken = min(wrong, key=lambda verdict: verdict.findings[0].later.place, default=None)
-        self.mistake: Optional[Mistake] = None
+        self.mistake: Mistake | None = None
         self.wrong_since = math.inf
         if self._broken is not None:  # a broken rule is the cause, and a wrong answer only follows from it
             first = self._broken.findings[0]

@@ -1,10 +1,8 @@
 """What has happened in a run: lines of run.log for people, states for the judge, and a trace for the lab."""
 
-from __future__ import annotations
-
 import time
-from collections.abc import Sequence
-from typing import Any, Callable, NamedTuple, Optional, TextIO
+from collections.abc import Callable, Sequence
+from typing import Any, NamedTuple, TextIO
 
 from raft_threads.learn.checks.judge import Judge
 from raft_threads.learn.your_raft.check_raft.exceptions import Exceptions
@@ -25,7 +23,7 @@ class Seen(NamedTuple):
 
     when: float
     kind: Any
-    server: Optional[str]
+    server: str | None
     fields: tuple[Any, ...]
 
 
@@ -73,7 +71,7 @@ class Record:
         """Note what the latest line of run.log says about a message."""
         self.traffic.append(Step(what, message, self._when, self.place()))
 
-    def draw(self, kind: Any, server: Optional[str], *fields: Any) -> None:
+    def draw(self, kind: Any, server: str | None, *fields: Any) -> None:
         """Note an event of a server, or of the environment, for the picture."""
         self.seen.append(Seen(self._when, kind, server, fields))
 

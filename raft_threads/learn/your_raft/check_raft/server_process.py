@@ -1,7 +1,5 @@
 """One server of the program under test, as a process. Threads wait for its pipes, so that it can't block the run."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

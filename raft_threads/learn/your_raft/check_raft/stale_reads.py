@@ -1,9 +1,5 @@
 """Says which server gave a wrong answer to a read, and in which role. Each role has its own rule in §8."""
 
-from __future__ import annotations
-
-from typing import Optional
-
 from raft_threads.learn.checks.histories import Operation
 from raft_threads.learn.checks.states import CANDIDATE, LEADER
 from raft_threads.learn.your_raft.check_raft.run_log import Record
@@ -11,7 +7,7 @@ from raft_threads.learn.your_raft.check_raft.traffic import ARRIVED, KILLED, SEN
 from raft_threads.messages import AppendEntries
 
 
-def who_answered(read: Operation, record: Record) -> tuple[list[str], Optional[list[str]]]:
+def who_answered(read: Operation, record: Record) -> tuple[list[str], list[str] | None]:
     """Return sentences on the server that answered, and the rules that its role points to; None if that is unknown."""
     before = [step for step in record.traffic if step.when <= (read.returned_at or 0.0)]
     asked = [step for step in before if step.message.sender == read.process][-1]

@@ -7,12 +7,10 @@ first message that we can't fit into this picture we stop, because a false alarm
 This file follows each server. `known_logs.py` puts the logs together, and `confirmations.py` counts the replies.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Optional
+from typing import Any
 
 from raft_threads.learn.checks.event_states import last_common_entry
 from raft_threads.learn.checks.judge import Judge
@@ -34,15 +32,15 @@ class LogsInMessages:
         self._names = names
         self._traffic = traffic
         self._learner = NumberingLearner()
-        self._states: Optional[DerivedStates] = None
-        self._verdict: Optional[Verdict] = None
+        self._states: DerivedStates | None = None
+        self._verdict: Verdict | None = None
         # How many steps of the traffic the learner has seen, and how many the checker has.
         self._steps_learned = 0
         self._steps_checked = 0
         # Where we have stopped, and why.
         self.doubt = ""
 
-    def verdict(self) -> Optional[Verdict]:
+    def verdict(self) -> Verdict | None:
         """Return the verdict on the run so far; None if its messages show no logs."""
         numbering = self._learn_numbering()
         if numbering is None:
@@ -56,14 +54,14 @@ class LogsInMessages:
         self._check_new_steps(self._states, self._verdict)
         return self._verdict
 
-    def first_impossible_request(self) -> Optional[Step]:
+    def first_impossible_request(self) -> Step | None:
         """Return the first AppendEntries whose prev_log_index is negative, and before the start of the log."""
         numbering = self._learn_numbering()
         start = 0 if numbering is not None and numbering.empty >= 0 else -1
         requests = (step for step in self._traffic if step.what == SENT and step.message.asks(AppendEntries))
         return next((step for step in requests if _is_before(start, step.message.append_entries)), None)
 
-    def _learn_numbering(self) -> Optional[Numbering]:
+    def _learn_numbering(self) -> Numbering | None:
         for step in self._traffic[self._steps_learned :]:
             if step.what == SENT:
                 self._learner.see(step.message)
@@ -267,7 +265,7 @@ class DerivedStates:
             server.was_killed = False
         yield self._next_state(step, server, term, role=FOLLOWER)
 
-    def _least_accepted(self, requests: list[AppendEntries], term: int) -> Optional[Entry]:
+    def _least_accepted(self, requests: list[AppendEntries], term: int) -> Entry | None:
         """Return the log that a follower must have if it accepts one of these requests in this term, or None."""
         for request in requests:
             # Some programs accept every heartbeat, so a heartbeat proves nothing.

@@ -1,10 +1,8 @@
 """The steps of which faults are made: partition the network, start servers, and wait for something to happen."""
 
-from __future__ import annotations
-
 import random
-from collections.abc import Collection, Iterable
-from typing import Callable, NoReturn
+from collections.abc import Callable, Collection, Iterable
+from typing import NoReturn
 
 from raft_threads.learn.checks.histories import CAS, READ, WRITE
 from raft_threads.learn.checks.states import CANDIDATE, LEADER

@@ -1,10 +1,8 @@
 """Writes a run as a trace (docs/trace-format.md), with the messages that the network has really carried."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Any, Optional
+from typing import Any
 
 from raft_threads.learn.checks.states import CANDIDATE, ServerState
 from raft_threads.learn.your_raft.check_raft.run_log import Record, Seen
@@ -41,7 +39,7 @@ class DrawingOfSeen(Drawing):
             self._history[seen.fields[0]].clear()
 
 
-def write_trace(path: Path, record: Record, states: Sequence[ServerState], end: float, why: Optional[Mistake]) -> None:
+def write_trace(path: Path, record: Record, states: Sequence[ServerState], end: float, why: Mistake | None) -> None:
     """Write the run up to the time `end`, and the mistake that happened then."""
     drawing = DrawingOfSeen(states, record.names)
     steps: list[Any] = [*states, *record.seen]

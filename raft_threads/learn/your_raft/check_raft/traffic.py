@@ -1,9 +1,7 @@
 """The messages of a run, as far as we understand them: when each was sent, and when it arrived."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
-from typing import Any, NamedTuple, Optional, Union
+from typing import Any, NamedTuple
 
 from raft_threads.learn.checks.states import CANDIDATE, FOLLOWER, LEADER
 from raft_threads.learn.your_raft.read_printed_lines import Place
@@ -15,8 +13,8 @@ SENT, ARRIVED, KILLED = "sent", "arrived", "killed"
 class Rpc(NamedTuple):
     """A request, or the reply to it."""
 
-    request: Union[RequestVote, AppendEntries]
-    reply: Union[RequestVoteReply, AppendEntriesReply, None] = None
+    request: RequestVote | AppendEntries
+    reply: RequestVoteReply | AppendEntriesReply | None = None
 
     def shows(self) -> dict[str, Any]:
         """Return what this proves about its sender in the request's term. A rejection proves nothing."""
@@ -34,9 +32,9 @@ class Message:
     sender: str
     receiver: str
     kind: str
-    rpc: Optional[Rpc] = None
+    rpc: Rpc | None = None
     # Whether a reply says yes or no. None if it is no reply, or if its fields leave any doubt.
-    answer: Optional[bool] = None
+    answer: bool | None = None
     # Whether a reply names its request. Otherwise, `rpc.request` is only the latest one of its kind.
     names_its_request: bool = False
     # Whether it is a client's request or an answer to one, perhaps passed on by another server.

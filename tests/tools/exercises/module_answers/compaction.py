@@ -1,9 +1,5 @@
 """A model's answer to `exercise compaction`, written from the stubs and the paper alone."""
 
-from __future__ import annotations
-
-from typing import Optional
-
 from raft_threads import election, replication
 from raft_threads.log import SnapshotMetadata
 from raft_threads.messages import InstallSnapshot, InstallSnapshotReply
@@ -12,14 +8,14 @@ from raft_threads.state import IncomingSnapshot, Role, State
 # Our own snapshots (Fig. 12)
 
 
-def snapshot_is_due(state: State, threshold: Optional[int]) -> bool:
+def snapshot_is_due(state: State, threshold: int | None) -> bool:
     if threshold is None or state.log.size_bytes < threshold:
         return False
     start = state.log.start.last_included_index
     return 2 * (state.last_applied - start) > state.log.last_index - start
 
 
-def has_too_many_entries(state: State, limit: Optional[int], snapshot_bytes: int) -> bool:
+def has_too_many_entries(state: State, limit: int | None, snapshot_bytes: int) -> bool:
     if limit is None:
         return False
     entries = state.log.last_index - state.log.start.last_included_index
@@ -99,7 +95,7 @@ def begin_receiving(state: State, request: InstallSnapshot) -> None:
     )
 
 
-def belongs_to(incoming: Optional[IncomingSnapshot], request: InstallSnapshot) -> bool:
+def belongs_to(incoming: IncomingSnapshot | None, request: InstallSnapshot) -> bool:
     return (
         incoming is not None
         and incoming.term == request.term

@@ -1,7 +1,5 @@
 """A model's answer to `exercise election`, written from the stubs and the paper alone."""
 
-from __future__ import annotations
-
 from raft_threads.log import NO_OP, Log
 from raft_threads.messages import AppendEntriesReply, Reply, RequestVote, RequestVoteReply
 from raft_threads.state import Role, State

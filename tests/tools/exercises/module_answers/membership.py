@@ -1,7 +1,5 @@
 """A model's answer to `exercise membership`, written from the stubs and the paper alone."""
 
-from __future__ import annotations
-
 from raft_threads import election, replication
 from raft_threads.configuration import Configuration, Member, Members, format_configuration, parse_configuration
 from raft_threads.entry_format import BadLine

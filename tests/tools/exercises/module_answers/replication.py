@@ -1,7 +1,5 @@
 """A model's answer to `exercise replication`, written from the stubs and the paper alone."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from raft_threads import election

@@ -1,10 +1,8 @@
 """A model's answer to `exercise sessions`, written from the stubs and the paper alone."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import chain
-from typing import NamedTuple, Optional
+from typing import NamedTuple
 
 from raft_threads.entry_format import is_number
 from raft_threads.log import COMMAND, REGISTER, SESSION_COMMAND, LogEntry
@@ -33,7 +31,7 @@ def session_command(client_id: int, sequence: int, first_unanswered: int, comman
     return b"%d %d %d %s" % (client_id, sequence, first_unanswered, command)
 
 
-def parse_session_command(body: bytes) -> Optional[SessionCommand]:
+def parse_session_command(body: bytes) -> SessionCommand | None:
     fields = body.split(b" ", 3)
     if len(fields) != 4 or not all(is_number(field) for field in fields[:3]):
         return None
@@ -71,7 +69,7 @@ def expire_least_recently_used(table: SessionTable, max_sessions: int) -> None:
         del table[next(iter(table))]
 
 
-def use_session(table: SessionTable, client_id: int) -> Optional[Session]:
+def use_session(table: SessionTable, client_id: int) -> Session | None:
     session = table.pop(client_id, None)
     if session is not None:
         table[client_id] = session
@@ -85,7 +83,7 @@ def forget_answered(session: Session, first_unanswered: int) -> Session:
     return Session(first_unanswered, replies)
 
 
-def remembered_reply(session: Session, sequence: int) -> Optional[bytes]:
+def remembered_reply(session: Session, sequence: int) -> bytes | None:
     return session.replies.get(sequence)
 
 
@@ -106,7 +104,7 @@ class Sessions:
         self._max_sessions = max_sessions
         self._table: SessionTable = {}
 
-    def apply(self, entry: LogEntry) -> Optional[bytes]:
+    def apply(self, entry: LogEntry) -> bytes | None:
         if entry.kind == COMMAND:
             return self._machine.apply(entry.command)
         if entry.kind == SESSION_COMMAND:
@@ -115,7 +113,7 @@ class Sessions:
             open_session(self._table, entry.index, self._max_sessions)
         return b""
 
-    def _execute_once(self, body: bytes) -> Optional[bytes]:
+    def _execute_once(self, body: bytes) -> bytes | None:
         request = parse_session_command(body)
         if request is None:
             return None

@@ -42,7 +42,7 @@ class Peer(threading.Thread):
                         self.file = connection.makefile("rw", encoding="utf-8")
                 print(to_line([type(request).__name__, request]).decode(), end="", file=self.file, flush=True)
                 return from_line(self.file.readline())
-            except (OSError, ValueError):
+            except OSError, ValueError:
                 self.file = None
                 time.sleep(0.02)
 

@@ -40,7 +40,7 @@ def rpc(peer, request):
         sock.connect(("localhost", PORTS[peer]))
         send(sock, request)
         return receive(sock)
-    except (socket.timeout, ConnectionError):
+    except TimeoutError, ConnectionError:
         return None
     finally:
         sock.close()
