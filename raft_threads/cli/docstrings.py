@@ -19,7 +19,7 @@ def docstring_of(function: Callable[..., Any]) -> str:
 
 
 def syntax_tree(text: str, file: str = "<unknown>") -> ast.Module:
-    """Parse `text`, and keep its docstrings. With `-OO`, `ast.parse` drops them from Python 3.14 on."""
+    """Parse `text`, and keep its docstrings. With `-OO`, `ast.parse` drops them."""
     return cast(ast.Module, compile(text, file, "exec", ast.PyCF_ONLY_AST, dont_inherit=True, optimize=0))
 
 

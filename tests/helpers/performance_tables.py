@@ -37,10 +37,7 @@ WITHOUT = {
 
 
 class Stopwatch:
-    """Notes when each step happens for each entry.
-
-    All processes of a machine have the same monotonic clock, but on macOS only since Python 3.10.
-    """
+    """Notes when each step happens for each entry. All processes of a machine have the same monotonic clock."""
 
     kinds = frozenset(
         {events.EntriesAppended, events.MessageSent, events.ReplySent, events.CommitAdvanced, events.Applied}

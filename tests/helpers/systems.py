@@ -27,8 +27,6 @@ IS_A_DIRECTORY = "Permission denied" if IS_WINDOWS else "Is a directory"
 ADDRESS_IN_USE = "WinError 10048" if IS_WINDOWS else "in use"
 CONNECTION_REFUSED = ctypes.FormatError(10061).rstrip(".") if IS_WINDOWS else "Connection refused"
 FILE_EXISTS = ctypes.FormatError(183).rstrip(".") if IS_WINDOWS else "File exists"
-# By how many seconds a measured time may be wrong. Before Python 3.13, the clocks of Windows advance 64 times a second.
-CLOCK_TICK = 0.016 if IS_WINDOWS else 0
 
 
 def quoted(word: object) -> str:

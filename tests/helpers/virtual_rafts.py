@@ -20,7 +20,7 @@ from raft_threads.learn.your_raft.check_raft.cluster import Cluster
 from raft_threads.learn.your_raft.check_raft.run_log import Record
 
 TICK = 0.01  # how often my_raft.py looks at its timer
-BUFFER = 8192  # how much of its standard output Python 3.11 keeps back from a pipe, unless it is flushed
+BUFFER = 8192  # how much of its standard output a typical program keeps back from a pipe, unless it is flushed
 
 
 class VirtualFile:

@@ -56,7 +56,7 @@ class WatchedServer(first_server.Server):
             "first_index": first_index,
             "log": [[each.term, each.command.decode()] for each in state.log.all_entries()[first_index - 1 :]],
             "match_index": state.match_index,
-            "time": time.time(),  # before Python 3.10, each process on macOS has a monotonic clock of its own
+            "time": time.monotonic(),
         }
         self.lines.write(json.dumps(printed).encode() + b"\n")
 

@@ -189,3 +189,11 @@ with serving(sys.argv[1], machine) as (server, client):
 def test_forked_children_draw_different_election_timeouts():
     with child(Runtime().random.random) as first, child(Runtime().random.random) as second:
         assert first != second
+
+
+def test_a_server_that_another_process_has_started_leaves_no_socket_open_here(tmp_path):
+    server = new_server(tmp_path)
+    with child(server.start):
+        with pytest.raises(RuntimeError, match="another process has started"):
+            server.start()
+        assert server.node.monitor.transport._rpc_server.socket.fileno() == -1

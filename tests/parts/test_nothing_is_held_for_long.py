@@ -2,6 +2,7 @@
 
 import time
 from functools import partial
+from itertools import pairwise
 
 import pytest
 from doubles import Background, Bench, Gate
@@ -45,7 +46,7 @@ def test_propose_many_lets_other_threads_have_the_lock_between_slices():
         bench.lead()
         appending_slowly(bench, clock)
         assert len(bench.node.propose_many([b"%d" % number for number in range(60)], PATIENCE)) == 60
-    assert len(lengths) >= 9 and all(later - earlier <= 6 for earlier, later in zip(lengths, lengths[1:]))
+    assert len(lengths) >= 9 and all(later - earlier <= 6 for earlier, later in pairwise(lengths))
 
 
 def test_propose_many_appends_no_more_slices_after_its_term_has_ended():

@@ -2,7 +2,6 @@
 
 import runpy
 import socket
-import sys
 import threading
 import time
 from contextlib import suppress
@@ -287,8 +286,8 @@ def test_the_kernel_finds_out_about_peers_that_vanish_and_holds_no_answer_back()
 
 @windows_lacks("what it takes to imitate macOS")
 def test_on_macos_the_kernel_finds_out_about_vanished_peers_too(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Its option has another name, unknown to Python before 3.10. Without it, the first probe takes 2 hours."""
-    monkeypatch.setattr(sys, "platform", "darwin")
+    """Its option has another name. Without it, the first probe takes 2 hours."""
+    monkeypatch.setattr(socket, "TCP_KEEPALIVE", 0x10, raising=False)
     monkeypatch.delattr(socket, "TCP_KEEPIDLE", raising=False)
     assert runpy.run_path(platforms.__file__)["KEEPALIVE"][0] == (0x10, 30)
 

@@ -13,7 +13,7 @@ import pytest
 from doubles import Background, agree
 from processes import wait_until
 from raw_sockets import PATIENCE, Listening, RawServer, free_addresses, line, refuse_all, this_server
-from systems import CLOCK_TICK, CONNECTION_REFUSED, IS_MACOS
+from systems import CONNECTION_REFUSED, IS_MACOS
 
 from raft_threads.log import LogEntry
 from raft_threads.messages import AppendEntries, AppendEntriesReply, Reply, Request, RequestVote, RequestVoteReply
@@ -114,7 +114,7 @@ def test_a_peer_that_welcomes_us_and_then_never_answers_costs_about_the_timeout(
             began = time.monotonic()
             with pytest.raises(PeerDidNotAnswer):
                 transport.call("n2", vote(1), 0.1)
-            assert 0.09 - CLOCK_TICK < time.monotonic() - began < 5
+            assert 0.09 < time.monotonic() - began < 5
         wait_until(lambda: peer.accepted == 2, "the answer might still come: that connection is of no use any more")
 
 
@@ -346,7 +346,7 @@ def test_a_connection_whose_options_cannot_be_set_is_no_answer(monkeypatch: pyte
         monkeypatch.setattr(dialling, "connect_to_any", connect_to_any)
         with pytest.raises(PeerDidNotAnswer, match="Invalid argument"):
             n1.call("n2", vote(1), 0.05)
-    assert waited[0] <= 0.05 + CLOCK_TICK
+    assert waited[0] <= 0.05
 
 
 def test_a_timeout_of_weeks_is_not_too_long_for_connecting() -> None:
@@ -362,7 +362,7 @@ def test_connecting_may_take_as_long_as_an_answer() -> None:
         began = time.monotonic()
         with pytest.raises(PeerDidNotAnswer, match="timed out"):
             n1.call("n2", vote(1), 0.7)
-        assert time.monotonic() - began >= 0.7 - CLOCK_TICK
+        assert time.monotonic() - began >= 0.7
 
 
 # The end

@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from processes import ROOT, command_line, environment
+from processes import ROOT, environment
 from systems import needs_a_posix_shell
 
 from raft_threads.server.system.streams import complaint_about
@@ -67,13 +67,3 @@ def test_a_reader_that_has_gone_is_no_complaint(command: str, code: int) -> None
 def test_a_program_without_any_stream_does_its_work(command: str) -> None:
     """As a service manager may start it; at the end of its input a quiz is over."""
     assert run(command, "<&- >&- 2>&-") == (0, [])
-
-
-def test_a_terminal_that_has_no_width_gets_help_in_whole_lines() -> None:
-    """Some say 0 columns: a serial line, a container. Python 3.9 and 3.10 would print one word in each line."""
-    pytest.importorskip("pty", reason="this system has no pseudo-terminals")
-    from terminals import Terminal
-
-    with Terminal(["env", "-u", "COLUMNS", *command_line("transfer", "--help")]) as terminal:
-        assert terminal.end() == 0
-    assert 60 <= max(map(len, terminal.text.splitlines())) <= 80

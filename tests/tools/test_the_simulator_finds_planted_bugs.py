@@ -224,7 +224,7 @@ def test_a_forgotten_wake_up_names_the_line_that_released_the_lock(how: str) -> 
         cluster.begin(lambda: append_without_react(cluster.node("n1").monitor)).result()
     place = str(raised.value).splitlines()[1]
     assert re.match(r" +released at test_the_simulator_finds_planted_bugs.py:\d+ in append_without_react: ", place)
-    assert how == "with" or place.endswith(f"# {how}")  # Python 3.9 leaves a block at its last line
+    assert place.endswith(f"# {how}")
 
 
 def test_a_believed_old_reply_is_found_by_a_schedule_since_seeds_hardly_ever_do(monkeypatch) -> None:

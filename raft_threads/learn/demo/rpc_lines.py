@@ -43,14 +43,15 @@ class RpcLines:
         entry = self._first_write
         if entry is None or event.state.term != entry.term:
             return ""
-        if isinstance(event, events.MessageSent) and _carries(event.message, entry):
-            return f"sends AppendEntries with entry {entry.index} to {event.peer}"
-        if isinstance(event, events.ReplySent) and _carries(event.message, entry):
-            is_stored = isinstance(event.reply, AppendEntriesReply) and event.reply.success
-            return f"saves entry {entry.index} to disk, and replies: success" if is_stored else ""
-        if isinstance(event, events.CommitAdvanced) and event.state.role is Role.LEADER:
-            is_committed = event.previous < entry.index <= event.state.commit_index
-            return f"commits entry {entry.index}: a majority has saved it" if is_committed else ""
+        match event:
+            case events.MessageSent() if _carries(event.message, entry):
+                return f"sends AppendEntries with entry {entry.index} to {event.peer}"
+            case events.ReplySent() if _carries(event.message, entry):
+                is_stored = isinstance(event.reply, AppendEntriesReply) and event.reply.success
+                return f"saves entry {entry.index} to disk, and replies: success" if is_stored else ""
+            case events.CommitAdvanced() if event.state.role is Role.LEADER:
+                is_committed = event.previous < entry.index <= event.state.commit_index
+                return f"commits entry {entry.index}: a majority has saved it" if is_committed else ""
         return ""
 
 

@@ -4,7 +4,7 @@ import io
 import queue
 import threading
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -32,7 +32,7 @@ class SharedTrace:
         self._lock = threading.Lock()  # guards the two below, and the file
         self._writer: TraceWriter | None = None
         self.failure: OSError | None = None
-        self._unwritten: queue.SimpleQueue[Record | None] | None = None  # during `in_background`
+        self._unwritten: queue.Queue[Record] | None = None  # during `in_background`
 
     def begin(self, servers: Sequence[str]) -> None:
         """Write the header, before the first event. Raises OSError."""
@@ -45,16 +45,18 @@ class SharedTrace:
         if unwritten is None:
             self._write(event)
         elif self._writer is not None:
-            unwritten.put(event)
+            with suppress(queue.ShutDown):  # the block has just ended
+                unwritten.put(event)
 
     @contextmanager
     def in_background(self) -> Iterator[None]:
         """Let another thread write the events of the block, so that no node waits for the file with its lock held."""
-        unwritten: queue.SimpleQueue[Record | None] = queue.SimpleQueue()
+        unwritten: queue.Queue[Record] = queue.Queue()
 
         def write_all() -> None:
-            while (event := unwritten.get()) is not None:
-                self._write(event)
+            with suppress(queue.ShutDown):
+                while True:
+                    self._write(unwritten.get())
 
         thread = threading.Thread(target=write_all, name="demo/trace", daemon=True)
         thread.start()
@@ -62,7 +64,7 @@ class SharedTrace:
         try:
             yield
         finally:
-            unwritten.put(None)
+            unwritten.shutdown()
             thread.join()
             self._unwritten = None
 

@@ -89,17 +89,18 @@ class Moments:
 
     def observe(self, record: environment.Record, thread: str = "", remarks: Sequence[str] = ()) -> None:
         """Tell of an event of a server's `thread`, with `remarks` after its reason; or of one of its environment."""
-        if isinstance(record, events.Event):
-            self._tell_of_server(record, thread, remarks)
-        elif isinstance(record, environment.Crashed):
-            words = Words("crashes", "It keeps only what is on its disk.", "F2.State.3", 3, "§5.5")
-            self.tell(words, s=record.server, set=self._volatile(record.server))
-        elif isinstance(record, environment.LinksCut):
-            self._cut |= set(record.links)
-            self._tell_of_links("The network is partitioned", "Messages that would cross the wall are lost.")
-        elif isinstance(record, environment.LinksHealed):
-            self._cut -= set(record.links)
-            self._tell_of_links("The partition has healed", "Servers that were disconnected get what they missed.")
+        match record:
+            case events.Event():
+                self._tell_of_server(record, thread, remarks)
+            case environment.Crashed():
+                words = Words("crashes", "It keeps only what is on its disk.", "F2.State.3", 3, "§5.5")
+                self.tell(words, s=record.server, set=self._volatile(record.server))
+            case environment.LinksCut():
+                self._cut |= set(record.links)
+                self._tell_of_links("The network is partitioned", "Messages that would cross the wall are lost.")
+            case environment.LinksHealed():
+                self._cut -= set(record.links)
+                self._tell_of_links("The partition has healed", "Servers that were disconnected get what they missed.")
 
     def _volatile(self, server: str) -> dict[str, Any]:
         """Return what changes when a server loses all but its disk."""
@@ -156,19 +157,20 @@ class Moments:
 
     def _election_values(self, event: events.Event) -> dict[str, Any]:
         """Return what `event` changes about the timer, the votes, and who may vote."""
-        if isinstance(event, events.Restarted):
-            return {"votes": None, **configuration(event.start.configuration)}
-        if isinstance(event, events.ElectionTimerSet):
-            will_elapse = event.timeout < LONGEST_TIMER
-            return {"timer": [self._now(), round(event.timeout * 1e6)] if will_elapse else None}
-        if isinstance(event, events.BecameCandidate):
-            return {"votes": {event.server: True}}
-        if isinstance(event, events.VoteReceived):
-            return {"votes": {**self._votes_of(event.server), event.voter: event.granted}}
-        if isinstance(event, events.ReplyReceived) and is_vote_in(event.state.term, event.reply):  # also after a win
-            return {"votes": {**self._votes_of(event.server), event.peer: True}}
-        if isinstance(event, events.ConfigurationChanged):
-            return configuration(event.configuration)
+        match event:
+            case events.Restarted():
+                return {"votes": None, **configuration(event.start.configuration)}
+            case events.ElectionTimerSet():
+                will_elapse = event.timeout < LONGEST_TIMER
+                return {"timer": [self._now(), round(event.timeout * 1e6)] if will_elapse else None}
+            case events.BecameCandidate():
+                return {"votes": {event.server: True}}
+            case events.VoteReceived():
+                return {"votes": {**self._votes_of(event.server), event.voter: event.granted}}
+            case events.ReplyReceived() if is_vote_in(event.state.term, event.reply):  # also after a win
+                return {"votes": {**self._votes_of(event.server), event.peer: True}}
+            case events.ConfigurationChanged():
+                return configuration(event.configuration)
         return {}
 
     def _votes_of(self, server: str) -> dict[str, bool]:
@@ -179,15 +181,16 @@ class Moments:
         """Follow `event` in our copy of the server's state machine. Return what it and the snapshot now hold."""
         server = event.server
         values: dict[str, Any] = {}
-        if isinstance(event, events.Restarted):
-            self._stores[server] = KeyValueStore()
-            self._sessions[server] = Sessions(self._stores[server])
-            values["store"] = {}
-        elif isinstance(event, events.Applied):
-            values["store"] = self._apply(server, event)
-        elif isinstance(event, events.StateMachineReset):
-            self._sessions[server].restore(self._contents.get(event.metadata.last_included_index, []))
-            values["store"] = shown(self._stores[server].items)
+        match event:
+            case events.Restarted():
+                self._stores[server] = KeyValueStore()
+                self._sessions[server] = Sessions(self._stores[server])
+                values["store"] = {}
+            case events.Applied():
+                values["store"] = self._apply(server, event)
+            case events.StateMachineReset():
+                self._sessions[server].restore(self._contents.get(event.metadata.last_included_index, []))
+                values["store"] = shown(self._stores[server].items)
         if isinstance(event, (events.Restarted, events.SnapshotTaken, events.SnapshotInstalled)):
             included = KeyValueStore()
             Sessions(included).restore(self._contents.get(event.state.last_included_index, []))
@@ -252,14 +255,15 @@ def servers_after(told: Sequence[Moment]) -> dict[str, dict[str, Any]]:
 def _change_of_the_log(event: events.Event) -> list[Any]:
     """Return the index from which the page replaces a server's log, and the new entries; nothing if it stays."""
     first_kept = event.state.last_included_index + 1
-    if isinstance(event, events.Restarted):
-        return [first_kept, *map(entry_text, event.entries)]
-    if isinstance(event, events.EntriesAppended):
-        return [event.entries[0].index, *map(entry_text, event.entries)]
-    if isinstance(event, events.EntriesDeleted):
-        return [event.first_index]
-    if isinstance(event, events.SnapshotInstalled) and not event.retained:
-        return [first_kept]
+    match event:
+        case events.Restarted():
+            return [first_kept, *map(entry_text, event.entries)]
+        case events.EntriesAppended():
+            return [event.entries[0].index, *map(entry_text, event.entries)]
+        case events.EntriesDeleted():
+            return [event.first_index]
+        case events.SnapshotInstalled() if not event.retained:
+            return [first_kept]
     return []
 
 

@@ -37,7 +37,7 @@ def take_history_over(debugger: Any) -> None:
 def completions_of_cluster(text: str) -> list[str]:
     """Return what `text` may become, if it is the beginning of `cluster` or of an attribute of it.
 
-    At a prompt, `cluster` is one of the builtins, which pdb does not complete.
+    At a prompt, `cluster` is one of the builtins, which pdb does not complete after a command such as `p`.
     """
     *path, last = text.split(".")
     if path[:1] != ["cluster"]:

@@ -69,13 +69,14 @@ def run(schedule: Schedule, without: Rule | None = None, seed: int = 0) -> Outco
 
 def loss_in(error: Exception) -> InvariantViolation | None:
     """Return which property a run has lost that ends with `error`; None if this is another kind of error."""
-    if isinstance(error, InvariantViolation):
-        return error
-    if isinstance(error, SafetyViolation):  # a server noticed it first, and refused a message
-        name, _, detail = str(error).partition(": ")
-        return InvariantViolation(name, detail)
-    if isinstance(error, TimeoutError):  # the next step of a schedule never comes
-        return InvariantViolation(LIVENESS, str(error).partition("\n")[0])
+    match error:
+        case InvariantViolation():
+            return error
+        case SafetyViolation():  # a server noticed it first, and refused a message
+            name, _, detail = str(error).partition(": ")
+            return InvariantViolation(name, detail)
+        case TimeoutError():  # the next step of a schedule never comes
+            return InvariantViolation(LIVENESS, str(error).partition("\n")[0])
     return None
 
 

@@ -87,18 +87,19 @@ class Answers:
     def observe(self, event: Event) -> None:
         """Note what the server does for a request."""
         call = self._calls.get(self._scheduler.current)
-        if isinstance(event, events.EntriesAppended) and call is not None and event.entries[0].kind != CONFIGURATION:
-            call.entry = event.entries[0]
-        elif isinstance(event, events.CatchUpBegan):
-            self._change = call
-        elif isinstance(event, events.ConfigurationChanged) and event.state.role is Role.LEADER:
-            call, self._change = self._change or call, None
-            if call is not None and event.configuration.is_joint:
-                call.effect = "it has appended C_old,new"
-        elif isinstance(event, events.MembershipChangeGivenUp):
-            self._change = None
-        else:
-            self._observe_transfer(event, call)
+        match event:
+            case events.EntriesAppended() if call is not None and event.entries[0].kind != CONFIGURATION:
+                call.entry = event.entries[0]
+            case events.CatchUpBegan():
+                self._change = call
+            case events.ConfigurationChanged() if event.state.role is Role.LEADER:
+                call, self._change = self._change or call, None
+                if call is not None and event.configuration.is_joint:
+                    call.effect = "it has appended C_old,new"
+            case events.MembershipChangeGivenUp():
+                self._change = None
+            case _:
+                self._observe_transfer(event, call)
 
     def _observe_transfer(self, event: Event, call: _Call | None) -> None:
         if isinstance(event, events.TransferBegan):

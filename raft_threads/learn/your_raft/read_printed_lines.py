@@ -48,7 +48,7 @@ FIELDS = {
 }
 # Numbers for times may count smaller units, if they are since 1970.
 UNITS = (1e9, 1e6, 1e3)
-# ISO 8601, and what loggers make of it. What `datetime.fromisoformat` reads depends on the version of Python.
+# ISO 8601, and what loggers make of it. `datetime.fromisoformat` rejects slashes, and the names of zones.
 DATE_AND_TIME = re.compile(
     r"""(?P<year>\d{4}) [-/]? (?: (?P<month>\d\d) [-/]? | W (?P<week>\d\d) -? ) (?P<day>\d\d?)
     (?: \D (?P<hour>\d\d) :? (?P<minute>\d\d)? :? (?P<second>\d\d)? (?: [.,] (?P<fraction>\d+) )?

@@ -11,7 +11,7 @@ from raft_threads.server.system.platforms import cores, has_default_policy, take
 
 def one_core_helps() -> bool:
     """Return whether Python runs one thread at a time, and the system can keep threads on one core, as Linux can."""
-    return bool(cores()) and os.path.isdir("/proc/self/task") and getattr(sys, "_is_gil_enabled", lambda: True)()
+    return bool(cores()) and os.path.isdir("/proc/self/task") and sys._is_gil_enabled()
 
 
 class LeaderOnOneCore:

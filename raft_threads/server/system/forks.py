@@ -1,7 +1,7 @@
 """Keeps a forked child from sharing sockets, files and sessions with its parent.
 
-After `os.fork`, which `multiprocessing` and many web servers call, the child has copies of all objects and open
-descriptors, but only the thread that forked. Locks that other threads held stay locked forever.
+After `os.fork`, which many web servers call, the child has copies of all objects and open descriptors, but only the
+thread that forked. Locks that other threads held stay locked forever.
 """
 
 import os

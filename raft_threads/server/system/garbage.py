@@ -6,16 +6,12 @@ entries that took 180 ms: longer than an election timeout. So followers deposed 
 
 import atexit
 import gc
-import sys
 import time
 from typing import Any
 
 # A collection that takes longer has examined old objects, too. Versions of Python number such a collection differently:
 # 2 if there are generations, 1 in Python 3.14.0 to 3.14.4, and 0 in free-threaded builds, which always examine all.
 LONG_COLLECTION = 0.005
-# How many new objects start a collection in a free-threaded build. The default of 2,000 depends on the number of old
-# ones that are not frozen: without those, Python 3.13 would spend most of its time on collections.
-FREE_THREADED_THRESHOLD = 50_000
 
 
 class SurvivorFreezer:
@@ -44,8 +40,6 @@ def freeze_survivors() -> None:
     if freezer not in gc.callbacks:
         gc.callbacks.append(freezer)
         atexit.register(_thaw)
-    if "free-threading" in sys.version:
-        gc.set_threshold(FREE_THREADED_THRESHOLD)
 
 
 def _thaw() -> None:

@@ -20,7 +20,7 @@ from raft_threads.learn.exercises.section_5.raft_file import SOLUTION
 from raft_threads.learn.exercises.threads import command as threads
 from raft_threads.learn.simulation.one_file.imports import FIRST_SERVER
 
-# It calls nothing, so Python 3.11 can interrupt it only at the jump that has no line.
+# It calls nothing, so Python can interrupt it only at the jump to its beginning.
 LOOP = "for zero in iter(int, 1):\n    if not zero:\n        count = zero\n"
 RULE, ITS_FIRST_STEP = "advance_commit_index", "    n = index_stored_on_majority(state)\n"
 

@@ -30,9 +30,11 @@ def begin_election(state: State, told_to_stand: bool = False) -> None:
     "append-entries-request": (
         "replication",
         """
+from __future__ import annotations
+from typing import Optional
 from raft_threads.state import Role, SafetyViolation, State
 
-def append_entries_request(state, peer, max_entries, max_bytes):
+def append_entries_request(state, peer, max_entries: Optional[int], max_bytes):
     previous = state.next_index[peer] - 1
     entries = entries_to_send(state.log, previous + 1, max_entries, max_bytes)
     term = state.log.term_at(previous)

@@ -114,7 +114,7 @@ class Wrong(Exception):
 
 
 def notes_of(error: BaseException) -> str:
-    """Return what is noted on an error, in any version of Python."""
+    """Return what is noted on an error."""
     return "\n".join(getattr(error, "__notes__", []))
 
 

@@ -10,7 +10,6 @@ from typing import Any
 
 import pytest
 from bare_simulation import simulation
-from systems import CLOCK_TICK
 
 from raft_threads.learn.simulation.policies import CALM, HOSTILE
 
@@ -83,7 +82,7 @@ def a_wait_that_no_thread_ends_ends_in_time(threading: Any, time: Any) -> Story:
     with condition:
         condition.notify()  # is not remembered
         began = time.monotonic()
-        return [*told, condition.wait(SHORT), condition.wait(0), time.monotonic() - began >= SHORT - CLOCK_TICK]
+        return [*told, condition.wait(SHORT), condition.wait(0), time.monotonic() - began >= SHORT]
 
 
 def notifications_wake_as_many_as_they_say(threading: Any, time: Any) -> Story:
@@ -135,7 +134,7 @@ def a_thread_is_started_once_and_joined_at_will(threading: Any, time: Any) -> St
 
 def a_sleep_is_never_too_short(threading: Any, time: Any) -> Story:
     began = time.monotonic()
-    told = [time.sleep(SHORT), time.monotonic() - began >= SHORT - CLOCK_TICK, time.sleep(0)]
+    told = [time.sleep(SHORT), time.monotonic() - began >= SHORT, time.sleep(0)]
     return [*told, error_of(time.sleep, -1)]
 
 

@@ -48,9 +48,8 @@ def test_after_a_failure_pytests_prompt_shows_the_cluster(test, tmp_path):
 
 
 @BOTH_KINDS
-def test_pytest_under_pdb_stops_at_a_breakpoint_and_steps_on_through_raft(test, monkeypatch):
-    monkeypatch.setenv("PYTEST_ADDOPTS", "-s -p no:cacheprovider")  # the pdb of Python 3.13.0 takes options for its own
-    with Terminal([sys.executable, "-m", "pdb", "-m", "pytest", test]) as terminal:
+def test_pytest_under_pdb_stops_at_a_breakpoint_and_steps_on_through_raft(test):
+    with Terminal([sys.executable, "-m", "pdb", "-m", "pytest", "-s", "-p", "no:cacheprovider", test]) as terminal:
         walk = Walk(terminal)
         terminal.ask("b election.begin_election")
         del walk.stops[:]

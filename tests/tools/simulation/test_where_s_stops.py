@@ -80,7 +80,7 @@ def test_s_shows_that_a_thread_releases_the_lock_before_it_saves_or_sends(test):
     assert len(blocking) == 2
 
 
-@pytest.mark.parametrize("test, most", [(AN_ELECTION, 104), (ELECTION, 398)], ids=["turn by turn", "simulated"])
+@pytest.mark.parametrize("test, most", [(AN_ELECTION, 103), (ELECTION, 396)], ids=["turn by turn", "simulated"])
 def test_in_an_election_each_thread_begins_with_its_predicate_or_the_lock(test, most):
     stops = all_stops_of(test)
     first = {thread: (function, line) for thread, function, line in reversed(stops)}
@@ -98,7 +98,6 @@ def test_in_a_write_the_caller_takes_the_lock_and_the_leader_counts_its_own_disk
     assert {thread for thread, function, _ in stops if function == "record_own_disk"} == {"n1/disk"}
 
 
-# A single test, because the pdb of Python 3.9 forgets its breakpoints between two.
 A_WIN = (
     "tests/paper/test_section_5_2_leader_election.py::"
     "test_the_vote_that_completes_a_majority_makes_the_candidate_leader"

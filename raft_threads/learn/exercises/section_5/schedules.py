@@ -38,16 +38,19 @@ class TimerRule:
         """Compare the timer with Fig. 2."""
         before = self._last.get(event.server)
         self._last[event.server] = event
-        if isinstance(event, events.MessageReceived):
-            was_set = isinstance(before, events.ElectionTimerSet) and before.when == event.when > 0
-            self._restarted[event.server] = was_set
-            if isinstance(event.message, AppendEntries):
-                leads = event.message.term == event.state.term
-                self._check(event, leads, "hears from its leader" if leads else "hears from a leader of an old term")
-        elif isinstance(event, events.VoteGranted):
-            self._check(event, True, f"votes for {event.candidate}")
-        elif isinstance(event, events.VoteDenied):
-            self._check(event, False, f"denies {event.candidate} its vote")
+        match event:
+            case events.MessageReceived():
+                was_set = isinstance(before, events.ElectionTimerSet) and before.when == event.when > 0
+                self._restarted[event.server] = was_set
+                if isinstance(event.message, AppendEntries):
+                    leads = event.message.term == event.state.term
+                    self._check(
+                        event, leads, "hears from its leader" if leads else "hears from a leader of an old term"
+                    )
+            case events.VoteGranted():
+                self._check(event, True, f"votes for {event.candidate}")
+            case events.VoteDenied():
+                self._check(event, False, f"denies {event.candidate} its vote")
 
     def _check(self, event: Event, expected: bool, what: str) -> None:
         restarts = self._restarted[event.server]

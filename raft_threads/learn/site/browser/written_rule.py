@@ -4,12 +4,11 @@ The reader's loops are counted. A page has no other thread that could end one, a
 count is the same on a slow machine.
 """
 
-import __future__
-
 import ast
 import inspect
 import traceback
-from collections.abc import Iterator
+from annotationlib import Format
+from collections.abc import Iterator, KeysView
 from contextlib import contextmanager
 from types import FunctionType
 from typing import Any
@@ -95,13 +94,16 @@ def written(rule_id: str, text: str) -> FunctionType:
         raise Unusable(f"there is no function {name} here; the servers call it by this name")
     names: dict[str, Any] = {**ours.__globals__, "_turns": Turns()}
     counted = ast.fix_missing_locations(Counting(name).visit(tree))
-    exec(compile(counted, FILE, "exec", __future__.annotations.compiler_flag), names)
+    exec(compile(counted, FILE, "exec"), names)
     theirs: FunctionType = inspect.unwrap(getattr(names[name], "fget", names[name]))
-    if inspect.signature(theirs).parameters.keys() != inspect.signature(ours).parameters.keys():
-        raise Unusable(
-            f"the servers call it with different arguments: {name}({', '.join(inspect.signature(ours).parameters)})"
-        )
+    if _parameters_of(theirs) != _parameters_of(ours):
+        raise Unusable(f"the servers call it with different arguments: {name}({', '.join(_parameters_of(ours))})")
     return theirs
+
+
+def _parameters_of(function: FunctionType) -> KeysView[str]:
+    """Return the names of the parameters. Their annotations are not evaluated, so they may name anything."""
+    return inspect.signature(function, annotation_format=Format.STRING).parameters.keys()
 
 
 @contextmanager
