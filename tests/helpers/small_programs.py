@@ -3,6 +3,7 @@
 test_one_file_stand_ins.py imports this file, and also runs it as a one-file server, where its imports are simulated.
 """
 
+import contextvars
 import datetime
 import gzip
 import math
@@ -333,3 +334,55 @@ def a_path_finds_files_by_a_pattern():
     folder = folder_with_files()
     listings = folder.glob("*.log"), folder.rglob("*.log"), pathlib.Path().glob("*/*.txt"), folder.glob("*.none")
     return [sorted((str(each), each.read_bytes()) for each in listing) for listing in listings]
+
+
+@program
+def a_path_tells_what_kind_of_file_it_is():
+    folder = folder_with_files()
+    paths = folder, folder / "a.log", folder / "none"
+    return [(each.info.exists(), each.info.is_file(), each.info.is_dir()) for each in paths]
+
+
+@program
+def a_path_copies_and_moves_files_and_folders():
+    folder = folder_with_files()
+    made = [(folder / "a.log").copy("a.copy"), folder.copy("all", preserve_metadata=True)]
+    made += [(folder / "b.txt").copy_into("all/old"), (folder / "a.log").move("moved"), made[0].move_into(folder)]
+    errors = [outcome(folder.copy, "all"), outcome((folder / "none").copy, "none")]
+    files = sorted((str(each), each.read_bytes()) for each in pathlib.Path().rglob("*") if each.is_file())
+    return list(map(str, made)), errors, files
+
+
+@program
+def folders_are_walked_copied_and_deleted():
+    folder = folder_with_files()
+    shutil.copytree("data", "all")
+    shutil.copy2("data/a.log", "all/again")
+    walks = os.walk("all"), os.walk("data", topdown=False), folder.walk(), os.walk("none")
+    seen = [[(str(top), folders, sorted(files)) for top, folders, files in walk] for walk in walks]
+    shutil.rmtree("all")
+    return seen, os.listdir("."), os.path.samefile("data/a.log", "data/old/../a.log")
+
+
+@program
+def a_resolved_path_is_below_the_current_folder():
+    file = folder_with_files() / "a.log"
+    found = file.resolve(strict=True).relative_to(pathlib.Path.cwd().resolve())
+    return str(found), outcome(pathlib.Path("none").resolve, strict=True)
+
+
+@program
+def all_clocks_tell_the_same_year():
+    year = datetime.datetime.fromtimestamp(time.time()).year
+    texts = time.ctime(), time.asctime(), time.strftime("%Y"), datetime.date.today(), time.localtime()
+    return [str(year) in str(each) for each in texts], isinstance(datetime.datetime.now(), datetime.date)
+
+
+@program
+def a_thread_runs_in_the_context_that_it_is_given():
+    variable, seen = contextvars.ContextVar("variable"), []
+    variable.set("ours")
+    thread = threading.Thread(target=lambda: seen.append(variable.get(None)), context=contextvars.copy_context())
+    thread.start()
+    thread.join()
+    return seen
