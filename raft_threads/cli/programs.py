@@ -3,13 +3,14 @@
 import argparse
 import io
 import sys
+from bdb import BdbQuit
 from contextlib import suppress
 from typing import NamedTuple
 
 from raft_threads import __version__
 from raft_threads.cli.commands import HEADINGS, LEARNING, SERVING, Command
 from raft_threads.cli.hints import PROJECT, for_this_place, is_project
-from raft_threads.server.system.runtime import NoThreadLeft
+from raft_threads.server.system.runtime import LeftTheDebugger, NoThreadLeft
 from raft_threads.server.system.streams import printable, run_and_flush
 
 # The exit code after Ctrl-C: 128 plus the number of SIGINT, as a shell reports it.
@@ -73,6 +74,8 @@ def start(argv: list[str] | None, program: Program) -> int:
         return run_and_flush(program.name, lambda: run(words, program), program.reader_has_gone)
     except KeyboardInterrupt:
         return INTERRUPTED
+    except BdbQuit:
+        raise LeftTheDebugger(1) from None
     except NoThreadLeft as error:
         print(f"{program.name}: {error}", file=sys.stderr)
         return 2

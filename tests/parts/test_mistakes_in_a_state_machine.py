@@ -321,8 +321,9 @@ def test_leaving_the_debugger_in_a_method_ends_the_run_and_is_not_taken_for_a_mi
 
 def test_leaving_the_debugger_stops_the_server_without_a_word_in_the_log(tmp_path, caplog):
     with serving(tmp_path, counter_with(apply=raises(BdbQuit()))) as (server, client):
-        with pytest.raises(OutcomeUnknown, match="the debugger has stopped it"):
-            client.execute(b"count")
+        client.query(b"total")
+        with pytest.raises(OutcomeUnknown, match="^n1 was stopped in the debugger$"):
+            server.node.propose(b"count", PATIENCE)
     assert complaints(caplog) == []
 
 

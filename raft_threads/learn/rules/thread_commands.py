@@ -87,7 +87,7 @@ def show_break(rule: ThreadRule, diagram: Path | None) -> int:
 
 def step(rule: ThreadRule) -> int:
     """Open pdb in `first_server.py`, at a moment at which the rule matters."""
-    from raft_threads.learn.rules.pdb_commands import VARIABLE, in_pdb
+    from raft_threads.learn.rules.repeated_runs import Move, in_pdb, type_in_next_program
 
     if not is_project():
         print(f"{prog('step')} {NEEDS_CHECKOUT}", file=sys.stderr)
@@ -96,7 +96,7 @@ def step(rule: ThreadRule) -> int:
     number = next(number for number, line in enumerate(lines, 1) if rule.stop in line)
     keys = "n: the next line; cluster.show(): all servers; back: the stop before; q: quit"
     print("\n".join([rule.id, *wrapped(rule.says), "", *wrapped(rule.notice), "", keys]), flush=True)
-    os.environ[VARIABLE] = f"tbreak {FIRST_SERVER}:{number}, {rule.when}\nc"
+    type_in_next_program([f"tbreak {FIRST_SERVER}:{number}, {rule.when}", Move("c")])
     os.chdir(ROOT)
     simulate = ["simulate", "--server", str(FIRST_SERVER), "--seed", str(rule.seed)]
     become(in_pdb(["run_demo.py"], simulate))

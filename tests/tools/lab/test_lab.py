@@ -31,7 +31,7 @@ from raft_threads.learn.lab.settings import STORIES, Settings
 from raft_threads.learn.lab.web import PageServer, serving
 from raft_threads.learn.lab.words import COUNTS_ON, Words
 from raft_threads.learn.rules import RULES
-from raft_threads.learn.rules.pdb_commands import in_pdb
+from raft_threads.learn.rules.repeated_runs import in_pdb
 from raft_threads.learn.rules.rule import REPLACED
 from raft_threads.learn.simulation.run import Plan, run
 from raft_threads.server.events import events

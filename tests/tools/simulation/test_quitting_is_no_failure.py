@@ -10,7 +10,7 @@ from raft_threads import election
 from raft_threads.cli.hints import PROJECT
 from raft_threads.learn.checks.exit_codes import exit_code_of
 from raft_threads.learn.exercises.section_5 import search
-from raft_threads.learn.rules.pdb_commands import in_pdb
+from raft_threads.learn.rules.repeated_runs import in_pdb
 
 
 def type_q(*arguments, **options):

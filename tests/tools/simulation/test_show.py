@@ -24,7 +24,7 @@ def shown(cluster: SimulatedCluster, capsys: pytest.CaptureFixture[str]) -> list
 def test_logs_come_first_then_the_rest_of_figure_2_and_what_each_thread_does(
     cluster: SimulatedCluster, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """Of a server that is down there is what its disk holds. The idle threads of a server share a line."""
+    """Of a server that is down there is what its disk holds. Idle threads are only counted."""
     cluster.elect("n1")
     cluster.crash("n3")
     cluster.put("x", "1", via="n1")
@@ -47,11 +47,9 @@ def test_logs_come_first_then_the_rest_of_figure_2_and_what_each_thread_does(
         f"n1: next_index n2=3 n3={leader.next_index['n3']}",
         f"n1: match_index n1=2 n2=2 n3={leader.match_index['n3']}",
     ]
-    begin = threads.index("waiting for something to do:")
-    busy = {line.split()[0]: line for line in threads[:begin]}
+    busy = {line.split()[0]: line for line in threads[:-1]}
     assert "runs" in busy["main"] and "test_show.py:" in busy["main"]
-    idle = [f"{line.split('/')[0]}/{name}" for line in threads[begin + 1 :] for name in line[4:].split(", ")]
-    assert sorted([*busy, *idle]) == sorted(task.name for task in cluster.scheduler.tasks)
+    assert threads[-1] == f"{len(cluster.scheduler.tasks) - len(busy)} threads wait for something to do"
     does = {activity.thread: activity.does for activity in activities(cluster.scheduler)}
     assert does["n2/election-timer"] == "waits until the election timeout elapses"
 
