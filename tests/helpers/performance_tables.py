@@ -21,11 +21,13 @@ from raft_threads.learn.bench.load import OurClient, run_load  # noqa: E402
 from raft_threads.learn.clusters.free_ports import choose_addresses  # noqa: E402
 from raft_threads.server import monitor  # noqa: E402
 from raft_threads.server.events import events  # noqa: E402
+from raft_threads.server.network.users_secret import UsersSecret  # noqa: E402
 from raft_threads.server.process import one_core  # noqa: E402
 from raft_threads.server.process.raft_server import KeyValueServer  # noqa: E402
 from raft_threads.server.system.garbage import freeze_survivors  # noqa: E402
 
 ROUNDS, SECONDS = 5, 2.0
+HOME = tempfile.TemporaryDirectory()
 PROCESSES = multiprocessing.get_context("fork")
 # What each column of the table leaves out.
 WITHOUT = {
@@ -54,6 +56,11 @@ class Stopwatch:
             self.times.append(((entries[0] if entries else event.entry).index, type(event).__name__, event.when))
 
 
+def key_of(variant):
+    """Return the secret that a system needs if it can't tell users apart."""
+    return UsersSecret.made_if_needed(HOME.name) if variant == "secret" else None
+
+
 def serve(name, addresses, directory, pipe, variant):
     """Run a server as `serve` does, apart from `variant`, and answer the parent's questions."""
     for function in WITHOUT.get(variant, ()):
@@ -63,7 +70,9 @@ def serve(name, addresses, directory, pipe, variant):
     freeze_survivors()
     stopwatch = Stopwatch()
     observers = [one_core.LeaderOnOneCore(), *[stopwatch] * (variant == "timed")]
-    with KeyValueServer(name, addresses, directory / name, timing=Timing(1, 2), observers=observers) as server:
+    with KeyValueServer(
+        name, addresses, directory / name, timing=Timing(1, 2), observers=observers, key=key_of(variant)
+    ) as server:
         if name == "n1":
             server.node.expire_election_timer()
         while pipe.recv():
@@ -89,7 +98,7 @@ def cluster(variant):
             processes[name].start()
             ask(name)
         try:
-            with Client(addresses, timeout=20) as client:
+            with Client(addresses, key=key_of(variant), timeout=20) as client:
                 client.put("x", "")
             yield addresses, {name: process.pid for name, process in processes.items()}, ask
         finally:
@@ -128,9 +137,10 @@ def loads(variant, clients):
         other = PROCESSES.Process(target=keep_busy, args=(os.sched_getaffinity(pids["n1"]),), daemon=True)
         if variant == "busy core":
             other.start()
+        key = key_of(variant)
         for count in clients:
             before = ask("n1")
-            measured = run_load(lambda: OurClient(addresses["n1"], "raft", "v" * 1024), count, SECONDS, pids)
+            measured = run_load(lambda: OurClient(addresses["n1"], "raft", "v" * 1024, key=key), count, SECONDS, pids)
             switches, writes = (after - was for after, was in zip(ask("n1")[:2], before))
             yield f"{count} clients, writes per second", measured.rate
             yield f"{count} clients, median ms", measured.p50 * 1000
@@ -144,8 +154,8 @@ def main():
     way_of_one_write()
     figures = defaultdict(list)
     for _ in range(ROUNDS):
-        for variant in [*WITHOUT, "one condition", "busy core"]:
-            for what, value in loads(variant, (1, 64, 256) if variant in WITHOUT else (1,)):
+        for variant in [*WITHOUT, "secret", "one condition", "busy core"]:
+            for what, value in loads(variant, (1, 64) if variant in (*WITHOUT, "secret") else (1,)):
                 figures[what, variant].append(value)
     for (what, variant), values in sorted(figures.items()):
         print(f"{what:45} {variant:15} {median(values):8.2f}")

@@ -154,7 +154,7 @@ def test_data_under_a_folder_named_tilde_keeps_serve_from_starting_until_it_is_m
     done = run("serve", "--id", "n1", "--cluster", f"n1={free_addresses('n1')['n1']}", "--data-dir=~/raft")
     (line,) = done.stderr.splitlines()
     assert done.returncode == 1 and f"{old} has a server's data; move all files from there into {home / 'raft'}" in line
-    assert os.listdir(home) == []
+    assert not (home / "raft").exists()
     shutil.move(old, home / "raft")
     with serving("~/raft") as (server, client):
         assert client.query(b"total") == b"1"

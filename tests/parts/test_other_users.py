@@ -13,7 +13,7 @@ from types import SimpleNamespace
 
 import pytest
 from doubles import Background
-from processes import environment, run_code, wait_until
+from processes import command_line, environment, run_code, wait_until
 from raw_sockets import HELLO, PATIENCE, RawClient, free_addresses, line
 
 from raft_threads import Client, NotExecuted, Timing
@@ -22,8 +22,9 @@ from raft_threads.server.events.log_lines import LogLines
 from raft_threads.server.network import connection, local_users
 from raft_threads.server.network.addresses import Address, format_cluster
 from raft_threads.server.network.client_messages import Hello
-from raft_threads.server.network.keys import ClusterKey
+from raft_threads.server.network.keys import ClusterKey, is_encrypted
 from raft_threads.server.network.rpc_server import CannotListen
+from raft_threads.server.network.users_secret import FILE
 from raft_threads.server.process.raft_server import KeyValueServer
 
 pytestmark = pytest.mark.skipif(not tells_users_apart(), reason="this system does not tell who has connected")
@@ -238,14 +239,23 @@ def test_a_command_calls_another_users_server_on_request(tmp_path, say, as_alice
 @needs_root
 @pytest.mark.parametrize(
     "client, owner, has_key",
-    [(ALICE, ALICE, False), (ALICE, 0, False), (0, BOB, False), (ALICE, BOB, True)],
-    ids=["one's own server", "root's server", "root's client", "a key file"],
+    [(ALICE, ALICE, False), (ALICE, 0, False), (0, 0, False), (ALICE, BOB, True)],
+    ids=["one's own server", "root's server", "root's own server", "a key file"],
 )
 def test_a_client_needs_no_option_for(tmp_path, monkeypatch, client, owner, has_key):
     monkeypatch.setattr(os, "geteuid", lambda: client)
     addresses, key = free_addresses("n1"), ClusterKey(KEY_FILE) if has_key else None
     with server_of(owner, "n1", addresses, tmp_path, key=key), Client(addresses, key=key, timeout=PATIENCE) as ours:
         assert ours.increment("x") == 1
+
+
+@needs_root
+def test_roots_client_sends_nothing_to_another_user_either():
+    addresses = free_addresses("n1")
+    with listener_of(BOB, addresses["n1"]) as listener:
+        with pytest.raises(NotExecuted, match="belongs to another user"):
+            Client(addresses, timeout=PATIENCE).put("password", "secret")
+        assert heard_by(listener) == b""
 
 
 @needs_root
@@ -361,31 +371,38 @@ def without_netlink(monkeypatch, code):
     monkeypatch.setattr(socket.socket, "__init__", failing)
 
 
-def test_a_system_that_cannot_tell_the_user_serves_all_of_them_and_says_so(tmp_path, monkeypatch, caplog, as_alice):
-    without_netlink(monkeypatch, errno.EPROTONOSUPPORT)
-    with leading(tmp_path) as (server, addresses), Client(addresses, timeout=PATIENCE) as client:
+def test_where_linux_can_tell_connections_stay_plain_and_no_secret_is_made(tmp_path, monkeypatch):
+    monkeypatch.setenv("HOME", str(tmp_path))
+    with leading(tmp_path / "n1") as (server, addresses), Client(addresses, timeout=PATIENCE) as client:
         client.put("x", "1")
-    assert [message for message in caplog.messages if "every user" in message] == [f"n1 {local_users.SERVES_ALL_USERS}"]
+        assert not any(map(is_encrypted, server.node.monitor.transport._rpc_server.connections.open))
+    assert os.listdir(tmp_path) == ["n1"]
 
 
-@pytest.mark.parametrize("can_tell", [True, False])
-def test_a_server_says_nothing_about_users_if_it_keeps_them_out_or_was_told_not_to(
-    tmp_path, monkeypatch, caplog, can_tell
-):
-    if not can_tell:
-        without_netlink(monkeypatch, errno.EPROTONOSUPPORT)
-    with leading(tmp_path, allow_anyone=not can_tell):
-        assert "every user" not in caplog.text
+def test_a_linux_without_netlink_uses_the_secret(tmp_path, monkeypatch):
+    without_netlink(monkeypatch, errno.EPROTONOSUPPORT)
+    with leading(tmp_path) as (_, addresses), Client(addresses, timeout=PATIENCE) as client:
+        client.put("x", "1")
+        with RawClient(addresses["n1"]) as plain:
+            plain.send(PUT)
+            assert plain.read()["message"] == local_users.ONLY_WITH_THE_SECRET
 
 
-def test_a_server_in_a_namespace_where_all_users_are_nobody_says_that_it_serves_them_all(tmp_path):
+@pytest.mark.parametrize("inside", ["serve", "put"])
+def test_one_side_may_be_in_a_namespace_where_all_users_are_nobody(tmp_path, inside):
     if not shutil.which("unshare") or subprocess.run(["unshare", "-U", "true"], capture_output=True).returncode:
         pytest.skip("this system makes no user namespace")
-    code = "import sys, raft_threads as r; from raft_threads.server.process.raft_server import KeyValueServer as S\n"
-    code += "S('n1', r.parse_cluster(sys.argv[1]), sys.argv[2]).stop()"
-    command = ["unshare", "-U", sys.executable, "-c", code, format_cluster(free_addresses("n1")), str(tmp_path)]
-    ended = subprocess.run(command, capture_output=True, text=True, env=environment())
-    assert ended.stderr == f"n1 {local_users.SERVES_ALL_USERS}\n"
+    cluster, how = ["--cluster", format_cluster(free_addresses("n1"))], {"env": environment(), "text": True}
+
+    def command(name, *arguments):
+        return [*["unshare", "-U"] * (name == inside), *command_line(name, *cluster, *arguments)]
+
+    with subprocess.Popen(command("serve", "--id", "n1", "--data-dir", str(tmp_path)), **how) as server:
+        try:
+            assert subprocess.check_output(command("put", "x", "1", "--timeout", str(PATIENCE)), **how) == "ok\n"
+        finally:
+            server.kill()
+    assert (Path.home() / FILE).exists()
 
 
 def test_a_client_that_lacks_a_descriptor_to_ask_sends_nothing(monkeypatch, as_alice):

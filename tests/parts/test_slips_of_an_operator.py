@@ -237,7 +237,7 @@ def test_status_says_that_the_name_or_the_key_file_is_missing(tmp_path, say):
         assert rows["n1"][1] == "unreachable" and "this is cluster 'raft', not 'other'" in notes
     key = ClusterKey(str(Path(__file__).parents[1] / "helpers" / "keys" / "cluster.pem"))
     with serving(tmp_path / "locked", key=key) as (server, _):
-        assert "key file" in status(say, server.cluster)[1]
+        assert "key file" in status(say, server.cluster)[1].replace("-", " ")
 
 
 def test_status_has_a_row_for_a_server_that_waits_to_be_added(tmp_path, say):

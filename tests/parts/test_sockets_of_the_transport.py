@@ -379,7 +379,7 @@ def test_close_ends_a_call_that_is_still_connecting(waits_for: str, monkeypatch:
         is_over.wait(2 * PATIENCE)
         return []
 
-    with silent_ports(1) as (silent,), RawServer(lambda caller: stay_silent(caller.recv(1))) as server:
+    with silent_ports(1) as (silent,), RawServer(lambda caller: stay_silent(caller.recv(1)), has_key=True) as server:
         places = {"the name server": Address("n2.example", 3300), "TCP's handshake": silent}
         addresses = {**free_addresses("n1"), "n2": places.get(waits_for, server.address)}
         transport = TcpTransport(this_server(), addresses, no_client, key=key)

@@ -14,6 +14,7 @@ from raft_threads import state_machine
 from raft_threads.learn.bench.rounds import BenchFailed, Round, measure
 from raft_threads.server.network.addresses import Address
 from raft_threads.server.network.client_messages import Command, Hello, Query, Register, Registered
+from raft_threads.server.network.keys import ClusterKey
 from raft_threads.server.network.wire import Message, encode, read_message
 
 PATIENCE = 20.0
@@ -23,10 +24,12 @@ MOST_BYTES = 65536
 class SynchronousClient:
     """A client that sends its next request after the answer to the last one. Each program has a subclass."""
 
-    def __init__(self, address: Address) -> None:
+    def __init__(self, address: Address, key: ClusterKey | None = None) -> None:
         """Connect to the leader. Raises OSError."""
         self.connection = socket.create_connection(address, PATIENCE)
         self.connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if key is not None:
+            self.connection = key.call(self.connection)
         self._answer = b""
         self._sent_at = 0.0
 
@@ -59,17 +62,19 @@ class SynchronousClient:
 class OurClient(SynchronousClient):
     """A client of our leader. It puts in a session (§8), or reads without the log."""
 
-    def __init__(self, address: Address, cluster: str, value: str, reads: bool = False) -> None:
+    def __init__(
+        self, address: Address, cluster: str, value: str, reads: bool = False, key: ClusterKey | None = None
+    ) -> None:
         """Open a session. Raises BenchFailed and OSError."""
-        super().__init__(address)
+        super().__init__(address, key)
         self._exchange(Hello(cluster))
         registered = self._exchange(Register(PATIENCE))
         if not isinstance(registered, Registered):
             raise BenchFailed(f"the server did not open a session: {registered}")
         self._id, self._sequence = registered.client_id, 0
-        key = f"key-{self._id}"
-        self._query = state_machine.get_command(key) if reads else None
-        self._put = state_machine.put_command(key, value)
+        name = f"key-{self._id}"
+        self._query = state_machine.get_command(name) if reads else None
+        self._put = state_machine.put_command(name, value)
 
     def _exchange(self, message: Message) -> Message:
         self.connection.sendall(encode(message))

@@ -4,6 +4,7 @@ import logging
 import math
 import socket
 import threading
+from collections.abc import Callable
 from dataclasses import dataclass
 from weakref import WeakSet
 
@@ -89,6 +90,13 @@ class Connections:
             self.threads.add(thread)
             return True
 
+    def replace(self, connection: socket.socket, wrap: Callable[[socket.socket], socket.socket]) -> socket.socket:
+        """Put `wrap(connection)` in its place, and return that. We hang up with the guard held, so none is missed."""
+        with self._guard:
+            wrapped = wrap(connection)
+            self.open[wrapped] = self.open.pop(connection)
+            return wrapped
+
     def make_known(self, connection: socket.socket, is_client: bool) -> None:
         """Note that a connection has sent its Hello. Raises RequestRefused if there are too many clients."""
         with self._guard:
@@ -107,16 +115,17 @@ class Connections:
     def hang_up_late_ones(self) -> None:
         """Close the connections whose message takes too long, even if they are still sending."""
         now = CLOCK.monotonic()
-        for connection, known in self._copy().items():
-            if known.deadline < now:
-                hang_up(connection)
+        with self._guard:
+            for connection, known in self.open.items():
+                if known.deadline < now:
+                    hang_up(connection)
 
     def hang_up_all(self) -> list[threading.Thread]:
         """Close all connections; return their threads."""
-        connections = self._copy()
-        for connection in connections:
-            hang_up(connection)
-        return [known.thread for known in connections.values()]
+        with self._guard:
+            for connection in self.open:
+                hang_up(connection)
+            return [known.thread for known in self.open.values()]
 
     def has_slow_request(self, checksum: int | None = None) -> bool:
         """Return whether we have had the request with this `checksum`, or else any client's request, for a while.
@@ -124,12 +133,9 @@ class Connections:
         A request that is still arriving over a slow link has no checksum yet, so it may be the one.
         """
         long_ago = CLOCK.monotonic() - SLOW_REQUEST
-        slow = [known.working_on for known in self._copy().values() if known.working_since <= long_ago]
-        return any(checksum is None or request is None or request.checksum == checksum for request in slow)
-
-    def _copy(self) -> dict[socket.socket, Open]:
         with self._guard:
-            return dict(self.open)
+            slow = [known.working_on for known in self.open.values() if known.working_since <= long_ago]
+        return any(checksum is None or request is None or request.checksum == checksum for request in slow)
 
     def log_refusal(self, host: str, refusal: Exception) -> None:
         """Log why we reject a connection from `host`. If that is a server in the wrong place, warn about it once."""
