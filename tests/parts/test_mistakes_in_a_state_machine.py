@@ -30,7 +30,6 @@ from raft_threads.timing import Timing
 
 def raises(error):
     def method(*arguments):
-        list(arguments)  # a `restore` that ignores its records is a stub, and never called
         raise error
 
     return method
@@ -159,10 +158,10 @@ def test_the_records_of_the_key_value_store_are_made_in_the_snapshot_thread(tmp_
         (lambda self: map(raises(OSError("mine")), [1]), "raised OSError: mine"),
     ],
 )
-def test_a_wrong_capture_stops_the_server_and_the_log_keeps_everything(tmp_path, caplog, capture, words):
+def test_a_wrong_capture_is_named_and_the_log_keeps_everything(tmp_path, caplog, capture, words):
     with serving(tmp_path, counter_with(capture=capture)) as (server, client):
         client.execute(b"count")
-        with pytest.raises(OutcomeUnknown, match="Mine.capture"):
+        with pytest.raises(NotExecuted, match="Mine.capture"):
             server.node.take_snapshot(PATIENCE)
     (complaint,) = complaints(caplog)
     assert f"Mine.capture {words}" in complaint
@@ -190,7 +189,7 @@ class Forgetful(StateMachine):
         (counter_with(restore=raises(ValueError("no"))), "no (says Mine.restore)"),
         (counter_with(restore=restore_that_yields), "Mine.restore uses `yield`"),
         (Forgetful(), "Forgetful.restore is missing"),
-        (counter_with(restore=lambda self, records: None), "Mine.restore is missing or only a stub"),
+        (counter_with(restore=lambda self, records: None), "Mine.restore has had no effect"),
         (counter_with(restore=restore_in_batches), "to read in batches, begin with `records = iter(records)`"),
     ],
     ids=["TypeError", "ValueError", "yield", "inherited", "pass", "islice"],
@@ -203,17 +202,6 @@ def test_a_wrong_restore_stops_the_server_before_it_answers_from_an_empty_state(
     with serving(tmp_path, machine) as (server, _):
         failure_of(server.node)
     assert any("must stop" in line and words in line for line in complaints(caplog))
-
-
-def test_a_restore_that_names_nothing_but_its_arguments_is_not_a_stub():
-    class Rows(list, Counter):
-        def capture(self):
-            return self
-
-        def restore(self, records):
-            self[:] = records
-
-    assert list(CheckedMachine(Rows([b"1"])).capture()) == [b"1"]
 
 
 @pytest.mark.parametrize("count", [1, 100, 250])
@@ -365,7 +353,7 @@ def test_a_thread_of_the_port_that_fails_stops_the_server(tmp_path, monkeypatch,
     monkeypatch.setattr(owner, method, raises(error))
     with serving(tmp_path) as (server, _):
         # The acceptor may fail first. It then closes the port, before or while we connect.
-        with suppress(ConnectionError), RawClient(server.cluster["n1"]) as client:
+        with suppress(ConnectionError), RawClient(server.cluster["n1"], with_secret=False) as client:
             client.send(line({"type": "hello", "cluster": "raft"}))
             client.is_ended()
         assert repr(error) in repr(failure_of(server.node))
@@ -387,13 +375,10 @@ def test_the_acceptor_looks_at_deadlines_while_no_connection_can_come_or_go(tmp_
         locked = []
 
         class Watched(dict):
-            def __iter__(self):
-                raise AssertionError("`dict` asks for the keys instead")
-
-            def keys(self):
+            def items(self):
                 locked.append(connections._guard.locked())
                 looked.set()
-                return super().keys()
+                return super().items()
 
         # Undo it afterwards: until this server is collected, each fork in a later test iterates over its connections.
         monkeypatch.setattr(connections, "open", Watched())
