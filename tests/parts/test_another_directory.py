@@ -11,9 +11,20 @@ from contextlib import ExitStack, suppress
 
 import pytest
 from processes import ServeProcess, wait_until
-from raw_sockets import CLOSED, HELLO, PATIENCE, RawClient, RawServer, free_addresses, hello_from, line
+from raw_sockets import (
+    CLOSED,
+    HELLO,
+    NEEDS_THE_SECRET,
+    PATIENCE,
+    RawClient,
+    RawServer,
+    free_addresses,
+    hello_from,
+    line,
+)
 
 from raft_threads import Client, NotExecuted
+from raft_threads.server.network.addresses import format_cluster
 from raft_threads.server.network.client_messages import Change
 from raft_threads.server.process.raft_server import KeyValueServer
 from raft_threads.server.storage.interface import StorageError
@@ -258,8 +269,8 @@ def test_an_empty_server_stops_only_for_a_peer_that_still_waits_to_learn_why(tmp
     """While a server opens a slow disk, its port collects hellos that their senders give up on."""
     addresses = free_addresses(*FIRST)
     hello = line(hello_from("n2", directories=["n1=other", "n2=a"], first_servers=FIRST))
-    server = KeyValueServer("n1", addresses, tmp_path)
-    with RawClient(addresses["n1"]) as impatient:
+    server = KeyValueServer("n1", addresses, tmp_path, allow_anyone=NEEDS_THE_SECRET)
+    with RawClient(addresses["n1"], with_secret=False) as impatient:
         impatient.send(hello)
     with server:
         with RawClient(addresses["n1"]) as later:
@@ -280,3 +291,31 @@ def test_a_damaged_list_keeps_its_server_from_starting(tmp_path):
     file.write_bytes(file.read_bytes().replace(b"n1", b"n2"))
     with pytest.raises(StorageError, match="directories is damaged"):
         KeyValueServer("n1", addresses, tmp_path)
+
+
+def test_a_write_in_a_mistyped_directory_is_kept_if_the_others_catch_up_first_as_status_and_the_page_say(operator, say):
+    """n3 has never heard of n2, so it accepts the wrong directory. Only these two have the write."""
+    operator.start("n1")
+    operator.start("n3")
+    operator.client().put("before", "1")
+    operator.kill("n3")
+    operator.start("n2")
+    wait_until(lambda: b"before" in (operator.folder / "n2" / "log").read_bytes(), "n2 does not catch up")
+    operator.kill("n1", "n2")
+    operator.start("n3")
+    operator.start("n2", "typo")
+    operator.client().put("x", "1")
+    operator.kill("n3")  # or n1 might take its list at once, and reject no server
+    operator.start("n1")
+    cluster = format_cluster({name: operator.addresses[name] for name in FIRST})
+    assert "all other members must catch up before" in say(f"status --cluster {cluster} --timeout {PATIENCE}").err
+
+    operator.start("n3")
+    operator.kill("n2")
+    operator.client().put("any", "key")
+    operator.kill("n1", "n3")
+    for server in FIRST:
+        (operator.folder / server / "directories").unlink()
+    operator.start("n1")
+    operator.start("n2")
+    assert operator.client().get("x") == "1"

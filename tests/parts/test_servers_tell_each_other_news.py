@@ -207,7 +207,7 @@ def test_status_names_two_members_that_reject_each_other_and_the_way_out_keeps_t
 
     n5_meets_a_mistyped_n2(servers)
     servers.elect("n2", "n1", "n3", "n4")
-    assert re.fullmatch('n5 rejects n2, .* "another data directory": see docs/troubleshooting.md\n', notes())
+    assert re.fullmatch('n5 rejects n2, .* "another data directory"; .* must catch up before .*\n', notes())
 
     servers.stop(*FIVE)
     for name in FIVE:

@@ -152,7 +152,10 @@ def _rejection(one: str, other: str, is_empty: bool) -> str:
             f"{seen}; the log of {other} is empty, so it may have lost its data: check its --data-dir, or else give "
             f"it a new id: see {SECTION_ON_REPLACING}"
         )
-    return f"{seen}: see docs/troubleshooting.md"
+    return (
+        f"{seen}; the log of {other} has entries, which it may have acknowledged, so all other members must catch up "
+        "before you change any directory or file: see docs/troubleshooting.md"
+    )
 
 
 def _has_an_empty_log(report: ServerReport) -> bool:
