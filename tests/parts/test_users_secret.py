@@ -19,7 +19,7 @@ from processes import ROOT
 from raw_sockets import HELLO, PATIENCE, RawClient, RawServer, free_addresses, line, own_first_port
 from systems import windows_lacks
 
-from raft_threads import Client, ClusterKey, NotExecuted
+from raft_threads import Client, ClusterKey, NotExecuted, Timing
 from raft_threads.learn.clusters.local_cluster import LocalCluster
 from raft_threads.server.network import connection, local_users, users_secret
 from raft_threads.server.network.client_messages import Hello
@@ -30,6 +30,8 @@ from raft_threads.server.process.raft_server import KeyValueServer
 KEY_FILE = Path(__file__).parents[1] / "helpers" / "keys" / "cluster.pem"
 # Longer than a test may take, so a client that waits for its timeout fails the test.
 FOREVER = 3600
+# No server times out by itself, and no call either.
+PATIENT = Timing(1000, 2000)
 
 
 @pytest.fixture(autouse=True)
@@ -51,8 +53,9 @@ def strangers_secret(tmp_path):
 def test_ones_own_servers_and_clients_need_no_option(tmp_path, home):
     addresses = free_addresses("n1", "n2", "n3")
     with ExitStack() as stack:
-        for name in addresses:
-            stack.enter_context(KeyValueServer(name, addresses, tmp_path / name))
+        for name in reversed(addresses):
+            server = stack.enter_context(KeyValueServer(name, addresses, tmp_path / name, timing=PATIENT))
+        server.node.expire_election_timer()
         assert stack.enter_context(Client(addresses, timeout=PATIENCE)).increment("x") == 1
     assert [path.relative_to(home) for path in home.rglob("*")] == [FILE.parent, FILE]
 
@@ -138,13 +141,18 @@ def test_ones_own_client_and_server_work_if_either_allows_anyone(tmp_path, serve
             assert client.execute(b"count") == b"1"
 
 
-def test_servers_work_together_if_only_one_of_them_allows_anyone(tmp_path):
+@pytest.mark.parametrize("leader", ["n1", "n2"])
+def test_servers_work_together_if_only_one_of_them_allows_anyone(tmp_path, leader):
     addresses = free_addresses("n1", "n2")
-    with KeyValueServer("n1", addresses, tmp_path / "n1", allow_anyone=True) as n1:
-        with KeyValueServer("n2", addresses, tmp_path / "n2"), Client(addresses, timeout=PATIENCE) as client:
-            client.put("x", "1")
-            client.transfer("n2" if n1.node.status().role == "leader" else "n1")
-            assert client.increment("x") == 2
+    with ExitStack() as stack:
+        servers = {
+            name: stack.enter_context(
+                KeyValueServer(name, addresses, tmp_path / name, allow_anyone=name == "n1", timing=PATIENT)
+            )
+            for name in addresses
+        }
+        servers[leader].node.expire_election_timer()
+        assert stack.enter_context(Client(addresses, timeout=PATIENCE)).increment("x") == 1
 
 
 def test_a_client_calls_a_server_on_another_machine_without_the_secret(tmp_path, home, monkeypatch):
