@@ -28,7 +28,6 @@ from raft_threads.learn.rules.find_pytest import INSTALL
 from raft_threads.learn.simulation.cluster import SimulatedCluster
 from raft_threads.log import NO_OP, LogEntry
 from raft_threads.server.network import rpc_server, wire
-from raft_threads.server.network.local_users import SERVES_ALL_USERS
 from raft_threads.server.options import Options
 from raft_threads.server.storage import file_storage
 from raft_threads.server.storage.log_format import entries_after, read_log
@@ -165,7 +164,6 @@ def test_a_program_logs_what_its_server_does_only_if_it_asks_for_that() -> None:
     first_line = program.output.splitlines(keepends=True)[0]
     for each, output in ((code, program.output), (code.replace(", observers=[LogLines()]", ""), first_line)):
         logged = run_code(for_a_busy_machine(each), timeout=LONG).stderr
-        logged = logged.removeprefix(f"n1 {SERVES_ALL_USERS}\n")  # on a Linux that can't tell users apart
         assert re.sub("(?<=directory: ).*", "/tmp/tmpk3x9q2ab", logged) == output
 
 
