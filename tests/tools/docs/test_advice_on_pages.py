@@ -20,6 +20,7 @@ from systems import needs_a_posix_shell
 
 from raft_threads.learn.checks.invariants import InvariantViolation
 from raft_threads.learn.simulation.cluster import SimulatedCluster
+from raft_threads.server.safeguards.checked_machine import StateMachineError
 from raft_threads.server.storage.interface import StorageError
 
 # After the recipe, n1 goes down, so a majority needs n5.
@@ -121,5 +122,8 @@ def test_the_steps_for_testing_restore_pass_a_sound_one_and_fail_one_that_forget
     simulated = partial(SimulatedCluster, seed=seed)
 
     exec(steps, {"SimulatedCluster": simulated, "Counter": Counter})
-    with pytest.raises(InvariantViolation, match="State Machine Safety: the state machines differ"):
+    with pytest.raises(StateMachineError, match="restore has had no effect"):
         exec(steps, {"SimulatedCluster": simulated, "Counter": ForgetfulCounter})
+    trusted = type("Trusted", (ForgetfulCounter,), {"snapshots_are_tested": True})
+    with pytest.raises(InvariantViolation, match="State Machine Safety: the state machines differ"):
+        exec(steps, {"SimulatedCluster": simulated, "Counter": trusted})
