@@ -6,6 +6,7 @@ test_one_file_stand_ins.py imports this file, and also runs it as a one-file ser
 import contextvars
 import datetime
 import gzip
+import io
 import math
 import os
 import pathlib
@@ -386,3 +387,10 @@ def a_thread_runs_in_the_context_that_it_is_given():
     thread.start()
     thread.join()
     return seen
+
+
+@program
+def dates_and_files_are_instances_of_their_classes():
+    today = datetime.datetime.now().date()
+    with open("log", "wb", buffering=0) as file:
+        return isinstance(today, datetime.date), isinstance(today, datetime.datetime), isinstance(file, io.FileIO)

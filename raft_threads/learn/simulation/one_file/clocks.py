@@ -19,7 +19,14 @@ def _now() -> float:
     return EPOCH + monotonic()
 
 
-class Date(datetime.date):
+class _StandsIn(type):
+    """Lets `isinstance` accept real dates, too: `datetime.now().date()` returns one."""
+
+    def __instancecheck__(cls, value: object) -> bool:
+        return type.__instancecheck__(cls.__bases__[-1] if cls.__module__ == __name__ else cls, value)
+
+
+class Date(datetime.date, metaclass=_StandsIn):
     """Stands in for `datetime.date`."""
 
     @classmethod

@@ -54,8 +54,11 @@ HARMLESS = {
 class Refused:
     """Something that we can't simulate. A file may import it, for its `__main__` part, but must not call it."""
 
-    def __init__(self, name: str) -> None:
-        self._name = name
+    def __init__(self, name: str, real: Any = ()) -> None:
+        self._name, self._real = name, real
+
+    def __instancecheck__(self, value: object) -> bool:
+        return isinstance(value, self._real)
 
     def __getattr__(self, name: str) -> Refused:
         if name.startswith("__"):
@@ -122,7 +125,9 @@ def _stand_in(name: str, real: ModuleType, ours: dict[str, Any]) -> ModuleType:
     """Return a module like `real`, with `ours` in place of its names. Other calls are refused, unless harmless."""
     allowed = HARMLESS.get(name, "").split()
     names = {each: getattr(real, each) for each in dir(real) if not each.startswith("_")}
-    refused = {each: Refused(f"{name}.{each}") for each in names if each not in allowed and _acts(names[each])}
+    refused = {
+        each: Refused(f"{name}.{each}", names[each]) for each in names if each not in allowed and _acts(names[each])
+    }
     return new_module(name, refused | {each: ours[each] for each in ours if hasattr(real, each)}, real)
 
 
