@@ -1,6 +1,7 @@
 """A `breakpoint()` in the source stops the whole demo, and `q` ends each command without a traceback or any blame."""
 
 import re
+import signal
 import subprocess
 import sys
 
@@ -100,6 +101,23 @@ def test_in_real_time_the_prompts_take_turns_and_q_cleans_up(at_a_vote, tmp_path
         assert "virtual" not in terminal.prompt()
         quit_without_blame(terminal)
         assert terminal.text.count("(Pdb)") == 1 and not list(tmp_path.iterdir())
+
+
+def test_a_closed_terminal_ends_the_demo_at_a_prompt(at_a_vote):
+    with demo(at_a_vote) as terminal:
+        terminal.prompt()
+        terminal.send(signal.SIGHUP)
+        assert terminal.end() == -signal.SIGHUP
+
+
+def test_a_breakpoint_in_the_code_for_sockets_keeps_real_time_because_only_that_reaches_it(tmp_path):
+    copy_project(tmp_path)
+    file = tmp_path / "raft_threads" / "server" / "network" / "rpc_server.py"
+    text = file.read_text(encoding="utf-8").replace("  timer.end_request()", "  breakpoint(); timer.end_request()")
+    file.write_text(text, encoding="utf-8")
+    with demo(tmp_path, "election", "--pace", "fast", own_first_port()) as terminal:
+        assert "virtual" not in terminal.prompt()
+        quit_without_blame(terminal)
 
 
 def test_with_breakpoints_turned_off_time_is_real(at_a_vote, monkeypatch):
