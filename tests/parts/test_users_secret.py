@@ -121,7 +121,7 @@ def test_another_users_program_at_a_servers_port_hears_nothing(tmp_path, strange
             while more := wrapped.recv(4096):
                 heard += more
         if who == "a client":
-            with pytest.raises(NotExecuted, match="may be another user's, and nothing was sent"):
+            with pytest.raises(NotExecuted, match="nothing was sent to it; it may .* another user"):
                 call.result()
     assert b"hello" not in heard and b"password" not in heard
 
@@ -189,7 +189,7 @@ def without_psk(home, monkeypatch):
     "spoil, words",
     [
         (lambda home, _: home.rmdir(), "can't be made .* set HOME"),
-        (lambda home, _: (home / FILE.parent).touch(), "can't be made .* set HOME"),
+        (lambda home, _: (home / FILE.parent).touch(), "can't be made .* delete"),
         (lambda home, _: UsersSecret.made_if_needed() and (home / FILE).write_bytes(b""), "hexadecimal digits; delete"),
         (lambda home, _: (home / FILE).mkdir(0o700, parents=True), "hexadecimal digits; delete"),
         pytest.param(
