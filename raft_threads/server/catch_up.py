@@ -14,15 +14,15 @@ def check_whether_caught_up(monitor: Monitor, peer: str) -> None:
     try:
         seconds = membership.record_catch_up(state, peer, monitor.now(), monitor.timing.election_timeout_min)
     except membership.ChangeRefused as refusal:
-        give_up_change(monitor, str(refusal))
+        give_up_change(monitor, NotExecuted(str(refusal)))
         return
     if seconds >= 0 and state.catch_up is not None:
         monitor.emitter.emit(CatchUpRoundEnded, learner=peer, round=state.catch_up.rounds_ended(peer), seconds=seconds)
 
 
-def give_up_change(monitor: Monitor, reason: str) -> None:
+def give_up_change(monitor: Monitor, failure: NotExecuted) -> None:
     """Give up a change that is in no log yet, and tell the operator why."""
     membership.give_up_change(monitor.state)
-    monitor.emitter.emit(MembershipChangeGivenUp, reason=reason)
-    monitor.waiting.end_change(NotExecuted(reason))
+    monitor.emitter.emit(MembershipChangeGivenUp, reason=failure.reason)
+    monitor.waiting.end_change(failure)
     monitor.react()

@@ -156,7 +156,7 @@ def test_status_takes_a_timeout_for_down_only_where_refusals_are_slow(say, monke
 @pytest.mark.parametrize(
     "why",
     [
-        "the command is committed, but the state machine's `apply` has not finished it within 1 s",
+        "the command is committed, but the state machine has not finished applying it within 1 s",
         "the command was not committed within 1 s",
         "this server is leaving the cluster, so it won't learn whether the command is committed",
     ],

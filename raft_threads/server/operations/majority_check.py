@@ -11,6 +11,8 @@ from raft_threads.configuration import Configuration, Member, Members
 from raft_threads.messages import AppendEntries
 from raft_threads.server.heartbeat_thread import bare_heartbeat
 from raft_threads.server.monitor import Monitor
+from raft_threads.server.network.client_messages import NotExecuted
+from raft_threads.server.operations.member_lists import unchanged
 from raft_threads.state import Role, State
 
 # For how many seconds a server may be silent before it counts as down, unless the network or a disk is slow.
@@ -83,7 +85,7 @@ class MajorityCheck:
             if self._found[member] is None and member.id in self._fallback:
                 self._found[member] = self._probe(Member(member.id, self._fallback[member.id]), heartbeat, timeout)
 
-    def objection(self, have_caught_up: bool) -> str | None:
+    def objection(self, have_caught_up: bool) -> NotExecuted | None:
         """Return why the change must not be appended, if it must not. Call this with the lock held.
 
         Until the new servers `have_caught_up`, they count as running: the change will wait for them.
@@ -125,20 +127,20 @@ class MajorityCheck:
         others = [member for member in self._new.members if member.id != self._state.id]
         return [member for member in others if member.address not in ("", present.get(member.id, member.address))]
 
-    def _why_no_majority(self, lacking: Configuration, running: set[str]) -> str:
+    def _why_no_majority(self, lacking: Configuration, running: set[str]) -> NotExecuted:
         new_address = dict(self._moved())
         down = [server for server in lacking.servers if server not in running]
         suspects = {*new_address, *self._monitor.contacts.unreachable(), *self._monitor.contacts.with_lost_entries()}
         if self._monitor.now() >= self._deadline and suspects.isdisjoint(down):
-            return f"the cluster has not changed: the request timed out before {', '.join(down)} answered"
+            return unchanged(f"the request timed out before {', '.join(down)} answered")
         silent = [f"{server} at {new_address[server]}" if server in new_address else server for server in down]
         advice = f"first start or remove {', '.join(down)}"
         if new_address.keys() & down:
             advice = "check the addresses, or move these servers first, or one at a time"
-        return (
-            f"the cluster has not changed: with no answer from {', '.join(silent)}, no majority of "
-            f"{', '.join(lacking.servers)} would be running; {advice}"
+        reason = (
+            f"with no answer from {', '.join(silent)}, no majority of {', '.join(lacking.servers)} would be running"
         )
+        return unchanged(reason, advice)
 
 
 def _heartbeat_for(state: State, peer: str) -> AppendEntries:

@@ -12,6 +12,11 @@ from raft_threads.server.network.client_messages import Change, ChangeMembers, N
 CHANGE_UNDER_WAY = "another membership change is in progress; wait until it is complete"
 
 
+def unchanged(reason: str, advice: str = "") -> NotExecuted:
+    """Return the error for a change that is in no log."""
+    return NotExecuted(f"the cluster has not changed: {reason}", advice)
+
+
 def new_members(request: ChangeMembers, configuration: Configuration) -> Members:
     """Return the servers that the cluster will have after `request`. It has those of `configuration` now."""
     if configuration.is_joint:
@@ -39,9 +44,9 @@ def with_added(present: Members, added: Members) -> Members:
     for member in present:
         if member.address and parse_address(member.address).is_everywhere:
             raise NotExecuted(
-                f"other servers can't connect to {member.id} at {member.address}; first give it an address of its own: "
-                f"restart it with {member.id}=HOST:PORT in --cluster, and with --listen {member.address}; if another "
-                f"server leads then, use `transfer {member.id}`"
+                f"other servers can't connect to {member.id} at {member.address}",
+                advice=f"first give it an address of its own: restart it with {member.id}=HOST:PORT in --cluster, and "
+                f"with --listen {member.address}; if another server leads then, use `transfer {member.id}`",
             )
     for member in added:
         if member.id in {each.id for each in present}:

@@ -13,6 +13,8 @@ from raft_threads.server.safeguards.failures import outcome_of_stop
 from raft_threads.server.waiting_clients import is_left_out
 from raft_threads.state import Role
 
+_SEE_STATUS = "see `status`"
+
 
 def transfer_leadership(monitor: Monitor, target: str | None, timeout: float) -> str:
     """Hand leadership over (Diss. §3.10)."""
@@ -27,7 +29,7 @@ def transfer_leadership(monitor: Monitor, target: str | None, timeout: float) ->
             raise _failed_transfer(monitor, chosen)
     leader = wait_for_next_leader(monitor, deadline)
     if leader is None:
-        raise OutcomeUnknown(f"this server has stepped down for {chosen}, but knows of no new leader yet; see `status`")
+        raise OutcomeUnknown(f"this server has stepped down for {chosen}, but knows of no new leader yet", _SEE_STATUS)
     if leader == state.id or target not in (None, leader):
         raise NotExecuted(f"{chosen} did not take over; the leader is now {leader}")
     return leader
@@ -87,7 +89,7 @@ def _failed_transfer(monitor: Monitor, target: str) -> Exception:
     why = "was removed from the cluster" if was_removed else "did not take over in time"
     failed = f"{target} {why}; this server remains the leader"
     if monitor.waiting.timeout_now_was_sent:
-        return OutcomeUnknown(f"{failed} for now, but it has asked {target} to start an election; see `status`")
+        return OutcomeUnknown(f"{failed} for now, but it has asked {target} to start an election", _SEE_STATUS)
     is_silent = target in monitor.contacts.unreachable() and not was_removed
     return NotExecuted(f"{failed}, and {target} does not answer" if is_silent else failed)
 
