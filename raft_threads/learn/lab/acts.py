@@ -10,7 +10,7 @@ from raft_threads.learn.checks.properties import PERSISTENCE
 from raft_threads.learn.lab.losses import tell_of_loss
 from raft_threads.learn.lab.moments import Moments
 from raft_threads.learn.lab.settings import MOST_SERVERS, BadQuestion
-from raft_threads.learn.lab.words import Words, as_sentence, without_advice
+from raft_threads.learn.lab.words import Words, as_sentence
 from raft_threads.learn.simulation.cluster import SimulatedCluster, address_of
 from raft_threads.learn.simulation.network import Exchange, Refused, Weather
 from raft_threads.learn.simulation.policies import MILLISECOND
@@ -229,7 +229,7 @@ def answer_to(text: str, answer: Any, servers: Sequence[str]) -> Words:
     """Return the words for what a client hears."""
     if isinstance(answer, Refusal):
         fate = "may or may not have been executed" if answer.outcome is Outcome.UNKNOWN else "failed"
-        return Words(f"The client hears: {text} {fate}", as_sentence(without_advice(answer.message), servers), "", 2)
+        return Words(f"The client hears: {text} {fate}", as_sentence(answer.message, servers), "", 2)
     if answer is None or isinstance(answer, Refused):
         return Words(f"The client gets no answer: {text}", "The command may or may not have been executed.", "S8.3", 2)
     gets_its_answer = f"The client gets its answer: {text}"

@@ -8,7 +8,7 @@ import traceback
 from collections.abc import Collection
 from typing import NamedTuple
 
-from raft_threads.learn.lab.words import as_sentence, without_advice
+from raft_threads.learn.lab.words import as_sentence
 from raft_threads.learn.simulation.scheduler import Livelock
 from raft_threads.messages import REPLY_TO
 from raft_threads.server.network.client_messages import NoResult
@@ -48,7 +48,7 @@ def why_it_ends(error: Exception, thread: str, servers: Collection[str]) -> Dead
         text = f"the next step never comes: {awaited}" if awaited else text.partition(";")[0]
         return DeadEnd(_RUN_ENDS, as_sentence(text, servers))
     if isinstance(error, NoResult):
-        return DeadEnd(_RUN_ENDS, f"The next step's request gets no result: {without_advice(text)}.")
+        return DeadEnd(_RUN_ENDS, f"The next step's request gets no result: {error.reason}.")
     if server not in servers:
         return DeadEnd(_RUN_ENDS, "The next step counts on something that has not happened in this run.", detail)
     what, doing = f"{server} can't go on", _what_it_was_doing(job, error)
