@@ -7,7 +7,7 @@ as words about that run. All that is said of the run on screen comes from compar
 import re
 from collections.abc import Iterator, Sequence
 from itertools import zip_longest
-from typing import Any
+from typing import Any, NamedTuple
 
 from raft_threads.learn.lab.moments import Moment, servers_after
 from raft_threads.server.events.sentences import listed
@@ -21,6 +21,14 @@ MOST_DIFFERENCES = 3
 _FIGURE_SAYS = "The figure, which has the rule, says:"
 
 
+class _Fact(NamedTuple):
+    """Something about a server, in words. If the scene doesn't show it, the title holds whatever its value is."""
+
+    name: str
+    value: str
+    is_shown: bool = True
+
+
 class Captions:
     """The words for a run `without` a rule. `planned` has the moments of the same figure or story with the rule."""
 
@@ -32,13 +40,18 @@ class Captions:
         """Return the title, text and notes for a figure's scene, which shows what has happened in `told`."""
         end = self._place_of(number)
         planned, title, text = self._planned[:end], self._planned[end]["title"], self._planned[end]["text"]
-        if differences := _differences(told, planned)[:MOST_DIFFERENCES]:
+        if differences := _differences(told, planned, shown=True):
             letter = LETTER.findall(title)[0][0]
             return {
                 "title": f"{letter}Without {self._without}, the run differs from the figure",
                 "text": " ".join([*differences, f"{_FIGURE_SAYS} “{title.removeprefix(letter)}.”"]),
                 "notes": None,
             }
+        if hidden := _differences(told, planned, shown=False):
+            text = " ".join(
+                ["This run differs only in what the picture doesn't show.", *hidden, f"{_FIGURE_SAYS} “{text}”"]
+            )
+            return {"title": title, "text": text, "notes": None}
         if other_way := _other_way(told, planned):  # the text and the notes may tell how the servers got here
             return {"title": title, "text": f"{other_way} {_FIGURE_SAYS} “{text}”", "notes": None}
         # Even so, the text may conclude something that only the rule guarantees.
@@ -73,34 +86,37 @@ def _what_happens(told: Sequence[Moment]) -> list[Moment]:
     return [{**compared(moment), "fields": compared(moment.get("fields", {}))} for moment in told]
 
 
-def _differences(told: Sequence[Moment], planned: Sequence[Moment]) -> list[str]:
-    """Return a sentence for each way in which the picture is not the planned one."""
+def _differences(told: Sequence[Moment], planned: Sequence[Moment], shown: bool) -> list[str]:
+    """Return sentences for the first facts that are not as planned: of those that are `shown`, or of the others."""
     ours, theirs = servers_after(told), servers_after(planned)
     alike: dict[tuple[int, str, str, str], list[str]] = {}
     for server in sorted(ours.keys() & theirs.keys()):
-        for rank, ((name, value), (_, expected)) in enumerate(zip(_facts(ours[server]), _facts(theirs[server]))):
-            if value != expected:
-                alike.setdefault((rank, name, value, expected), []).append(server)
+        for rank, (fact, expected) in enumerate(zip(_facts(server, ours[server]), _facts(server, theirs[server]))):
+            if fact.value != expected.value and shown == (fact.is_shown or expected.is_shown):
+                alike.setdefault((rank, fact.name, fact.value, expected.value), []).append(server)
     return [
         f"On {listed(servers)}, {name} is {value}, and not {expected}."
-        for (_, name, value, expected), servers in sorted(alike.items())
+        for (_, name, value, expected), servers in sorted(alike.items())[:MOST_DIFFERENCES]
     ]
 
 
-def _facts(server: dict[str, Any]) -> Iterator[tuple[str, str]]:
-    """Yield what the picture shows of a server, the most telling first."""
+def _facts(name: str, server: dict[str, Any]) -> Iterator[_Fact]:
+    """Yield what a scene may be about, the most telling first."""
     entries = [(index, term) for index, (term, _) in server["log"].items() if index > server["start"]]
-    yield "the role", server["role"]
-    yield "commitIndex", str(server["commit"])
-    yield "the state machine", " ".join(f"{key}={value}" for key, value in server["store"].items()) or "empty"
-    yield "the last entry", "{} of term {}".format(*max(entries)) if entries else "missing"
-    yield "the snapshot", f"up to entry {server['start']}" if server["start"] else "missing"
-    yield "currentTerm", str(server["term"])
-    yield "votedFor", server["vote"] or "null"
+    is_follower = server["role"] == "follower"
+    yield _Fact("the role", server["role"])
+    yield _Fact("commitIndex", str(server["commit"]))
+    yield _Fact("the state machine", " ".join(f"{key}={value}" for key, value in server["store"].items()) or "empty")
+    yield _Fact("the last entry", "{} of term {}".format(*max(entries)) if entries else "missing")
+    yield _Fact("the snapshot", f"up to entry {server['start']}" if server["start"] else "missing")
+    yield _Fact("currentTerm", str(server["term"]))
+    has_label = is_follower and not server["leader"] and server["vote"] not in (None, name)  # "voted for S5"
+    yield _Fact("votedFor", server["vote"] or "null", has_label)
     matched = server.get("match", {}).values() if server["role"] == "leader" and entries else ()
-    yield "the count of copies of its last entry", str(sum(index >= max(entries)[0] for index in matched))
-    yield "the leader", server["leader"] or "unknown"
-    yield "the log, by terms,", " ".join(str(term) for _, term in sorted(entries)) or "empty"
+    yield _Fact("the count of copies of its last entry", str(sum(index >= max(entries)[0] for index in matched)))
+    # A follower's leader is not drawn either, but a title may say whose requests it rejects, as in Figure 13.
+    yield _Fact("the known leader", server["leader"] or "none", is_follower)
+    yield _Fact("the log, by terms,", " ".join(str(term) for _, term in sorted(entries)) or "empty")
 
 
 def _other_way(told: Sequence[Moment], planned: Sequence[Moment]) -> str:

@@ -45,8 +45,11 @@ def why_it_ends(error: Exception, thread: str, servers: Collection[str]) -> Dead
         _, _, awaited = text.partition(": ")
         if awaited.endswith(" that fits"):  # that names a class of events
             return DeadEnd(_RUN_ENDS, "The next step waits for an event that never comes.", detail)
-        text = f"the next step never comes: {awaited}" if awaited else text.partition(";")[0]
-        return DeadEnd(_RUN_ENDS, as_sentence(text, servers))
+        if awaited:
+            return DeadEnd(
+                _RUN_ENDS, f"The next step waits until {awaited.removesuffix('.')}, but that doesn't happen."
+            )
+        return DeadEnd(_RUN_ENDS, as_sentence(text.partition(";")[0], servers))
     if isinstance(error, NoResult):
         return DeadEnd(_RUN_ENDS, f"The next step's request gets no result: {error.reason}.")
     if server not in servers:
