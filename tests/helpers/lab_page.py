@@ -89,3 +89,44 @@ def open_solved(page: Browser, url: str, number: int, before: Any = ()) -> None:
 def open_first_screen(page: Browser, url: str) -> None:
     page.open(url)
     says(page, "Click the server that will time out first")
+
+
+def let_time_pass(page: Browser, microseconds: int) -> None:
+    """Let so much time pass in a cluster that is paused. `take_the_clock` comes first."""
+    page.ask(f"""player.inTurn(async () => {{
+      const to = player.frontier + {microseconds};
+      await player.playTo(to);
+      player.seeTime(to, 0);
+    }})""")
+    page.press("Shift")  # waits for the next frame
+
+
+def take_the_clock(page: Browser) -> None:
+    """Give the test the page's `player`."""
+    page.ask("""import('/player.js').then(({ Player: { prototype } }) => {
+      const { frame } = prototype;
+      prototype.frame = function (now) { window.player = this; return frame.call(this, now); };
+    })""")
+    page.until("window.player")
+
+
+def labels(page: Browser) -> dict[str, str]:
+    """Return what stands beside each server."""
+    found: dict[str, str] = page.ask("""Object.fromEntries([...document.querySelectorAll('[data-server]')].map(
+      (server) => [server.dataset.server, server.querySelector('.label')?.textContent ?? '']))""")
+    return found
+
+
+def messages_across_a_wall(page: Browser) -> list[str]:
+    """Return the messages between servers whose way so far touches a wall around a part of the cluster."""
+    found: list[str] = page.ask("""(() => {
+      const walls = [...document.querySelectorAll('.cuts:not(:has(.severed)) .cut')];
+      const trails = document.querySelectorAll('.trails path');
+      const drawn = [...player.story.state.flights].filter(([number, { lost }]) =>
+        document.querySelector(`[data-number="${number}${lost ? ' lost' : ''}"]`));
+      const points = (path) => Array.from({ length: path.getTotalLength() }, (_, at) => path.getPointAtLength(at));
+      const touches = (path) => points(path).some((point) => walls.some((wall) => wall.isPointInStroke(point)));
+      return drawn.filter(([, { ends, lost }], at) => !lost && !ends.includes('client') && touches(trails[at]))
+        .map(([, { kind, ends }]) => `${kind} ${ends}`);
+    })()""")
+    return found

@@ -1,15 +1,20 @@
-"""What a reader can do to a cluster: each act is a name and arguments, and never waits (§5.5, §6, §7, §8)."""
+"""What a reader can do to a cluster: each act is a name and arguments, and never waits (§5.5, §6, §7, §8).
+
+Links store acts, so what an act does to the cluster never changes. Whatever is new gets an act of its own.
+"""
 
 import json
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Any, Protocol
 
-from raft_threads import state_machine
+from raft_threads import membership, state_machine
 from raft_threads.learn.checks.properties import PERSISTENCE
 from raft_threads.learn.lab.losses import tell_of_loss
 from raft_threads.learn.lab.moments import Moments
+from raft_threads.learn.lab.partitions import cut_links, place_beside_its_leader
 from raft_threads.learn.lab.settings import MOST_SERVERS, BadQuestion
+from raft_threads.learn.lab.standings import MEMBER, NOT_ADDED, OUTSIDE, REMOVED
 from raft_threads.learn.lab.words import Words, as_sentence
 from raft_threads.learn.simulation.cluster import SimulatedCluster, address_of
 from raft_threads.learn.simulation.network import Exchange, Refused, Weather
@@ -17,6 +22,7 @@ from raft_threads.learn.simulation.policies import MILLISECOND
 from raft_threads.learn.simulation.scheduler import SECOND
 from raft_threads.messages import REPLY_TO
 from raft_threads.server.events.environment import links_between
+from raft_threads.server.events.sentences import listed
 from raft_threads.server.network.client_messages import (
     Change,
     ChangeMembers,
@@ -31,6 +37,7 @@ from raft_threads.server.network.client_messages import (
     TransferLeadership,
 )
 from raft_threads.server.storage.interface import StorageError
+from raft_threads.state import Role
 
 # How long a client waits for an answer (seconds), and how many servers it asks.
 PATIENCE = 3
@@ -58,12 +65,17 @@ def perform(run: Run, name: Any, *arguments: Any) -> None:
         raise BadQuestion(f"{name}: {error}") from error
 
 
+def present(run: Run) -> list[str]:
+    """Return the servers in the picture, up or down."""
+    return [server for server in run.cluster.servers if server not in run.moments.gone]
+
+
 def known(run: Run, servers: Iterable[Any]) -> list[str]:
     """Return `servers` if they are. Raises BadQuestion."""
     names = list(servers)
     for name in names:
-        if name not in run.cluster.servers:
-            raise BadQuestion(f"there is no server {name!r}; there are {', '.join(run.cluster.servers)}")
+        if name not in present(run):
+            raise BadQuestion(f"there is no server {name!r}; there are {', '.join(present(run))}")
     return names
 
 
@@ -90,10 +102,24 @@ def restart(run: Run, *servers: str) -> None:
 def timeout(run: Run, *servers: str) -> None:
     """Have servers start an election as in a transfer: without Pre-Vote, and even if the others hear from a leader."""
     for server in known(run, servers):
+        if why := _why_no_timeout(run.cluster, server):
+            run.moments.explain_act(Words("can't time out", why, "", 2), s=server)
         if server in run.cluster.running:
             run.moments.is_forcing_an_election = True
             run.cluster.node(server).expire_election_timer()
             run.moments.is_forcing_an_election = False
+
+
+def _why_no_timeout(cluster: SimulatedCluster, server: str) -> str:
+    """Return why `server` starts no election; nothing if it does."""
+    if server not in cluster.running:
+        return "It is down, so it has no election timer."
+    state = cluster.state(server)
+    if membership.may_start_election(state):
+        return ""
+    if state.role is Role.LEADER:
+        return "A leader has no election timer, because it waits for no heartbeats. Let a follower time out instead."
+    return "Its own configuration doesn't include it, so it starts no elections."
 
 
 # The network
@@ -102,21 +128,18 @@ def timeout(run: Run, *servers: str) -> None:
 def cut_off(run: Run, *servers: str) -> None:
     """Cut the links between these servers and all others."""
     group = known(run, servers)
-    cut(run, *links_between([group, set(run.cluster.servers) - set(group)]))
+    cut(run, *links_between([group, set(present(run)) - set(group)]))
 
 
 def cut(run: Run, *links: Sequence[str]) -> None:
     """Cut links, each a sender and a receiver. Messages on their way there are lost."""
-    cluster = run.cluster
-    gone = {(sender, receiver) for sender, receiver in (known(run, link) for link in links)}
-    cluster.cut_one_way(sorted(gone))
-    for flight in cluster.network.under_way():
-        if (flight.sender, flight.receiver) in gone:
-            cluster.network.lose(flight.number)
+    cut_links(run.cluster, {(sender, receiver) for sender, receiver in (known(run, link) for link in links)})
 
 
 def heal(run: Run) -> None:
     """Repair all links."""
+    if not run.moments.cut:
+        run.moments.explain_act(Words("There is no partition to heal", "All servers can reach each other.", "", 2))
     run.cluster.heal()
 
 
@@ -184,13 +207,64 @@ def transfer(run: Run, target: str, leader: str) -> None:
     ask(run, f"hand over to {target}", leader, TransferLeadership(known(run, [target])[0], PATIENCE))
 
 
+def join(run: Run, leader: str) -> None:
+    """Start another server on the leader's side of all walls, and have the leader add it to the cluster (§6)."""
+    known(run, [leader])
+    removed = [server for server in _servers_that_are(run, REMOVED) if server != leader]
+    if len(present(run)) >= MOST_SERVERS and removed:
+        _take_away(run, removed[0], "It was removed from the cluster, and the new server needs its place.")
+    join_again(run, _start_newcomer(run), leader)
+
+
+def join_again(run: Run, server: str, leader: str) -> None:
+    """Have the leader add a server that was started for that, and is not a member yet (§6)."""
+    known(run, [server, leader])
+    if run.moments.standings.of(server) == REMOVED:
+        raise BadQuestion(f"{server} was removed, and its term may depose the leader; add a new server instead")
+    if server == leader or (server in run.moments.known and run.moments.standings.of(server) == MEMBER):
+        raise BadQuestion(f"{server} is already in the cluster")
+    place_beside_its_leader(run.cluster, run.moments, server, leader)
+    _ask_to_add(run, server, leader)
+
+
+def stop(run: Run, server: str) -> None:
+    """Stop a server that is not a member, for good (§6). That makes room for another one."""
+    known(run, [server])
+    standings = run.moments.standings
+    if server not in run.moments.known or standings.of(server) not in OUTSIDE:
+        raise BadQuestion(f"{server} is in the cluster, or is being added; only a server outside it can stop for good")
+    if others := standings.may_still_add(server):
+        raise BadQuestion(f"{server} may still become a member, because C_old,new is in the log of {listed(others)}")
+    _take_away(run, server, "It is not a member, so the cluster does not need it.")
+
+
 def add(run: Run, leader: str) -> None:
-    """Start another server, and have the leader add it to the cluster (§6)."""
-    count = len(run.cluster.servers)
-    if count >= MOST_SERVERS:
-        raise BadQuestion(f"there are already {count} servers, and there is no room for more")
-    server = f"{run.cluster.servers[0][0]}{count + 1}"
+    """Do what `join` does, but make no room, and cut no link of the new server. Only stored links have this act."""
+    _ask_to_add(run, _start_newcomer(run), leader)
+
+
+def _servers_that_are(run: Run, standing: str) -> list[str]:
+    return [server for server in present(run) if run.moments.standings.of(server) == standing]
+
+
+def _start_newcomer(run: Run) -> str:
+    """Start a server whose name the cluster has never used, and return that. Raises BadQuestion."""
+    if len(present(run)) >= MOST_SERVERS:
+        waiting = _servers_that_are(run, NOT_ADDED)
+        way_out = f"; try again to add {waiting[0]}, or stop it" if waiting else ""
+        raise BadQuestion(f"there are already {len(present(run))} servers, and there is no room for more{way_out}")
+    server = f"{run.cluster.servers[0][0]}{len(run.cluster.servers) + 1}"
     run.cluster.start_newcomer(server)
+    return server
+
+
+def _take_away(run: Run, server: str, why: str) -> None:
+    run.moments.take_away(server, why)
+    if server in run.cluster.running:
+        run.cluster.crash(server)
+
+
+def _ask_to_add(run: Run, server: str, leader: str) -> None:
     ask(run, f"add {server}", leader, ChangeMembers(Change.ADD, (f"{server}={address_of(server)}",), PATIENCE))
 
 
@@ -217,7 +291,9 @@ def ask(run: Run, text: str, server: str, request: Any) -> None:
             answer = Exchange(cluster.network, "client", at, request).wait(PATIENCE * SECOND)
             if not (isinstance(answer, Refusal) and answer.outcome is Outcome.NOT_LEADER):
                 break
-            at = answer.leader_id or cluster.servers[(cluster.servers.index(at) + 1) % len(cluster.servers)]
+            after = cluster.servers.index(at) + 1
+            in_turn = [answer.leader_id, *cluster.servers[after:], *cluster.servers]
+            at = next(each for each in in_turn if each and each not in moments.gone)
             cluster.scheduler.park("a while", 20 * MILLISECOND)
         hears = answer_to(text, answer, cluster.servers)
         moments.tell(hears.without(moments.without), client=number, text=text, server=at, done=True)
@@ -244,5 +320,8 @@ def answer_to(text: str, answer: Any, servers: Sequence[str]) -> Words:
     return Words(gets_its_answer, "The leader has applied the command.", "F2.Leaders.2", 2)
 
 
-NAMES = "put get crash restart timeout cut-off cut heal lose hold slow pre-vote add remove snapshot transfer".split()
+NAMES = (
+    *"put get crash restart timeout cut-off cut heal lose hold slow pre-vote snapshot transfer".split(),
+    *"join join-again remove stop add".split(),
+)
 ACTS: dict[str, Callable[..., None]] = {name: globals()[name.replace("-", "_")] for name in NAMES}

@@ -1,16 +1,19 @@
 """What happens to a cluster, as moments: small records that a page can put together, one after the other (Fig. 2).
 
 A moment has the time `t` in whole microseconds. The other fields say what the page changes: it `set`s values of server
-`s` and the end of its `log`, moves the `flight` of a message, draws links that are `cut`. `what`, `why` and `rule` are
-the moment's words. Live clusters, figures and traces give the same moments.
+`s` and the end of its `log`, moves the `flight` of a message, draws links that are `cut`, and notes the `standings` of
+the servers that are not members. `what`, `why` and `rule` are the moment's words. Live clusters, figures and traces
+give the same moments. A link counts them, so an act that links already have must never tell one more or one less.
 """
 
 import math
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from typing import Any
 
 from raft_threads.configuration import Configuration
 from raft_threads.learn.diagrams.run import parts_left
+from raft_threads.learn.lab.standings import IGNORING, JOINING, MEMBER, NOT_ADDED, FutileElections, Standings
 from raft_threads.learn.lab.words import Words, words_for
 from raft_threads.log import LogEntry
 from raft_threads.messages import Reply, RequestVoteReply
@@ -35,6 +38,9 @@ class Moments:
         self.told: list[Moment] = []
         # Whether cuts only decide which messages arrive, and are not part of the story.
         self.is_staged = False
+        # Whether the reader directs the cluster, and not a script or a trace.
+        self.is_readers = False
+        self._is_moving_a_server = False
         # Whether the page gives the logs its large space.
         self.is_about_logs = False
         # Whether the reader's "Time out" is the cause of the present events.
@@ -59,6 +65,11 @@ class Moments:
         self._log_ends: dict[str, tuple[int, int]] = {}
         self._cut: set[environment.Link] = set()
         self._servers = list(servers)
+        # The servers that have left the picture for good.
+        self.gone: set[str] = set()
+        self.standings = Standings()
+        self._standings_told: dict[str, str] = {}
+        self._futile_elections = FutileElections(self.standings)
         if servers and self.told:
             words = Words("The figure starts over", "It uses new servers.", "", 3)
             self.tell(words, servers=list(servers), again=True)
@@ -67,8 +78,23 @@ class Moments:
 
     def tell(self, words: Words | None = None, **details: Any) -> None:
         """Add a moment."""
+        if (standings := self._standings_to_tell()) != self._standings_told:
+            self._standings_told = details["standings"] = standings
         self.told.append({"t": self._now(), **details, **({} if words is None else words._asdict())})
         self.after_each()
+
+    def _standings_to_tell(self) -> dict[str, str]:
+        """Return those of the servers that are not members. A script starts a server long before it adds it."""
+        standings = {server: self.standings.of(server) for server in self._servers}
+        return {
+            server: JOINING if standing == NOT_ADDED and not self.is_readers else standing
+            for server, standing in standings.items()
+            if standing != MEMBER
+        }
+
+    def explain_act(self, words: Words, **details: Any) -> None:
+        """Say why the reader's present act does nothing. The act's own moment says it, so that their count stays."""
+        next(moment for moment in reversed(self.told) if "act" in moment).update(words._asdict(), **details)
 
     def change(self, server: str, **values: Any) -> dict[str, Any]:
         """Note the `values` of `server`, and return those that are new to the page."""
@@ -89,39 +115,70 @@ class Moments:
 
     def observe(self, record: environment.Record, thread: str = "", remarks: Sequence[str] = ()) -> None:
         """Tell of an event of a server's `thread`, with `remarks` after its reason; or of one of its environment."""
+        self.standings.observe(record)
         match record:
             case events.Event():
                 self._tell_of_server(record, thread, remarks)
-            case environment.Crashed():
+            case environment.Crashed() if record.server not in self.gone:
                 words = Words("crashes", "It keeps only what is on its disk.", "F2.State.3", 3, "§5.5")
-                self.tell(words, s=record.server, set=self._volatile(record.server))
+                self.tell(words, s=record.server, set=self._volatile(record.server, stopped=False))
             case environment.LinksCut():
                 self._cut |= set(record.links)
-                self._tell_of_links("The network is partitioned", "Messages that would cross the wall are lost.")
+                if self.cut:
+                    self._tell_of_links("The network is partitioned", "Messages that would cross the wall are lost.")
+                else:
+                    self._tell_of_links("The network stays whole", "No server is left for the other side of a wall.")
             case environment.LinksHealed():
                 self._cut -= set(record.links)
                 self._tell_of_links("The partition has healed", "Servers that were disconnected get what they missed.")
 
-    def _volatile(self, server: str) -> dict[str, Any]:
+    @property
+    def cut(self) -> set[environment.Link]:
+        """The links in the picture that are cut."""
+        return {link for link in self._cut if self.gone.isdisjoint(link)}
+
+    @contextmanager
+    def moving(self, server: str, beside: str) -> Iterator[None]:
+        """Tell the block's cuts as one move of `server`. It gets the next place, so that one wall encloses both."""
+        self._is_moving_a_server = True
+        try:
+            yield
+        finally:
+            self._is_moving_a_server = False
+        self._servers = [each for each in self._servers if each != server]
+        self._servers.insert(self._servers.index(beside) + 1, server)
+        words = Words(f"{server} is on {beside}'s side of the network", f"It reaches the same servers as {beside}.")
+        self.tell(words, servers=list(self._servers), cut=sorted(self.cut), parts=self._parts())
+
+    def take_away(self, server: str, why: str) -> None:
+        """Tell that `server` stops for good, and take it out of the picture."""
+        self.tell(Words("is stopped", why, "", 2, "§6"), s=server, set=self._volatile(server, stopped=True))
+        self.gone.add(server)
+        self._servers.remove(server)
+        self.tell(servers=list(self._servers), parts=self._parts())
+
+    def _parts(self) -> tuple[tuple[str, ...], ...]:
+        return parts_left(frozenset(self.cut), self._servers)
+
+    def _volatile(self, server: str, stopped: bool) -> dict[str, Any]:
         """Return what changes when a server loses all but its disk."""
-        return self.change(server, role="down", votes=None, leader=None, commit=0, applied=0, store={})
+        return self.change(server, role="down", stopped=stopped, votes=None, leader=None, commit=0, applied=0, store={})
 
     def _tell_of_links(self, what: str, why: str) -> None:
-        if self.is_staged:
-            return
-        parts = parts_left(frozenset(self._cut), self._servers)
-        self.tell(Words(what, why, "", 3), cut=sorted(self._cut), parts=parts)
+        if not (self.is_staged or self._is_moving_a_server):
+            self.tell(Words(what, why, "", 3), cut=sorted(self.cut), parts=self._parts())
 
     def _tell_of_server(self, event: events.Event, thread: str, remarks: Sequence[str]) -> None:
         server = event.server
         if server not in self._servers:
             self._servers.append(server)
-            self.tell(servers=list(self._servers))
+            self.tell(servers=list(self._servers), parts=self._parts())
         values = {**self._state_box(event), **self._election_values(event), **self._applied_values(event)}
         if isinstance(event, events.MessageReceived):
             self._requests[server] = event.message
-        changed = self.change(server, **values)
-        if self._has_stopped(event) and "role" in changed:
+        has_stopped = self._has_stopped(event)
+        changed = self.change(server, **values, stopped=has_stopped)
+        if has_stopped and "role" in changed:
             changed["role"] = "down"
         words = self._words(event, remarks)
         details: dict[str, Any] = {}
@@ -212,6 +269,8 @@ class Moments:
         if words and isinstance(event, events.ElectionTimedOut) and self.is_forcing_an_election:
             why = "As in a leadership transfer, it skips Pre-Vote, and servers answer even if they hear from a leader."
             words = words._replace(what="times out at your request", why=why, read="Diss. §3.10, Diss. §4.2.3")
+        if words and self.is_readers and self.without != IGNORING:  # a script may be about these elections
+            words = self._futile_elections.words_for(event, words, self.is_forcing_an_election)
         return words
 
     def _commit_index(self, event: events.Event) -> int:

@@ -130,7 +130,7 @@ CLAIMS = {
         S3, S4 and S5 are a majority of C_new | votes: 3 of 5 ✓ @ S5
 
         one leader in term 2 | leader of term 2 @ S1
-        S3, S4 and S5 use C_old,new | dashed 2/1 @ S3 S4 S5; C_new → unknown
+        S3, S4 and S5 use C_old,new | dashed 2/1 @ S3 S4 S5; add S4, S5 → unknown
         S5 needs a majority of C_new and a majority ... only S3 of C_old | votes: 1 of 3 + 3 of 5 @ S5; 3 arcs @ S5
         S1 and S2 still use C_old, and elect S1 | votes for S1; C_old: 2 of 3 ✓""",
     "figure-11": """
@@ -140,7 +140,7 @@ CLAIMS = {
         is committed, and the leader creates C_new | solid 2/1 @ all; dashed 3/1 @ S1
         a majority of C_old and a majority of C_new. When S2 and S3 have | C_old: 3 of 3 ✓; C_new: 3 of 3 ✓
 
-        S1, which is not in it, steps down, and S4 is elected. S1 led | can’t vote @ S1; leader of term 2 @ S4
+        S1, which is not in it, steps down, and S4 is elected. S1 led | removed @ S1 S2; leader of term 2 @ S4
         C_new is committed ... S2 never gets C_new | solid 3/1 @ S1 S3 S4 S5""",
     "figure-12": """
         S1 has seven entries, of which five are committed | 7 entries @ S1; solid 5/3 @ all
@@ -347,7 +347,7 @@ def test_the_eight_terms_of_figure_7_have_eight_colours(page: Browser, scheme: s
 def test_a_committed_configuration_is_not_dashed(page: Browser) -> None:
     """In the paper's Fig. 11, as in our logs, dashes mean that it is not committed."""
     moments = figure("figure-11")
-    facts(page, moments, [len(moments)])
+    facts(page, moments, [count for count, moment in enumerate(moments, 1) if moment.get("scene") == 1])
     with styled(page):
         assert page.ask("getComputedStyle(document.querySelector('.council.new > path')).strokeDasharray") == "none"
 
@@ -372,6 +372,12 @@ def test_where_two_servers_commit_different_entries_both_are_solid(page: Browser
     moments = played(["cut-off", "n2"], ["put", "x", "1", "n2"], ["heal"], servers=3, without="F2.AppendEntries.3")
     lost = next(count for count, moment in enumerate(moments, 1) if "lost_property" in moment)
     assert {"solid 2/1 @ n2", "solid 2/2 @ n1 n3"} <= set(facts(page, moments, [lost])[0])
+
+
+def test_a_server_with_another_entry_at_that_index_is_not_counted_as_a_copy(page: Browser) -> None:
+    """Without the rule, all four followers acknowledge S5's entry 2, but three of them keep their own."""
+    moments = played(play="figure-8", without="F2.AppendEntries.3")
+    assert {"dashed 2/3 @ S4 S5", "entry 2: 2 of 5 @ S5"} <= set(facts(page, moments, [len(moments)])[0])
 
 
 def test_a_leader_that_commits_counts_copies_and_no_longer_votes(page: Browser) -> None:

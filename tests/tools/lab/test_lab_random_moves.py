@@ -45,7 +45,7 @@ RUNS = [
     ("puzzles", "[data-item=puzzle-1]"),
 ]
 # The acts, each with the names that it may have in a link.
-ACTS = {"c": ("crash", "restart"), "t": ("timeout",), "x": ("cut-off",), "w": ("put",), "add": ("add",)}
+ACTS = {"c": ("crash", "restart"), "t": ("timeout",), "x": ("cut-off",), "w": ("put",), "add": ("join",)}
 MOVES = [*ACTS, *",,.. ", "ArrowLeft", "scene", "scene", "track", "event", "link", "rule", "run"]
 REFUSALS = ("That is not possible.", "This run has ended here.")
 # The notices that a move may end with. No notice outlasts the next move.

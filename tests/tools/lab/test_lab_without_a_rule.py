@@ -4,15 +4,17 @@ import re
 from contextlib import closing
 
 import pytest
-from lab_page import box_of, click, open_at, says, text_of
+from lab_page import box_of, click, open_at, open_solved, says, text_of
 from web_site import local_lab
 
 from raft_threads.learn.figures import FIGURES
+from raft_threads.learn.lab.dead_ends import why_it_ends
 from raft_threads.learn.lab.moments import servers_after
 from raft_threads.learn.lab.puzzles import PUZZLES
 from raft_threads.learn.lab.run import Run
 from raft_threads.learn.lab.settings import Settings
 from raft_threads.learn.rules import RULES
+from raft_threads.server.network.client_messages import OutcomeUnknown
 
 pytestmark = pytest.mark.timeout(900)
 # An option, a command in backticks, a page, a call, or a server that speaks of itself.
@@ -109,10 +111,61 @@ def test_a_server_that_has_stopped_stays_down():
     assert servers_after(played(STALE_LEADER, servers=3, without="F2.AppendEntries.1"))["n3"]["role"] == "down"
 
 
-def test_no_server_is_said_to_have_voted_twice_if_only_one_leader_of_the_term_is_left():
-    assert played(play="figure-8", without="F2.RequestVote.2.1")[-1]["how"] == [
-        "S1 counted the votes of S1, S2 and S3."
+def test_both_elections_of_a_term_are_told_although_one_winner_has_crashed():
+    loss = played(play="figure-8", without="F2.RequestVote.2.1")[-1]
+    assert loss["why"] == "Term 3 has had two leaders, S5 and S1."
+    assert loss["how"] == [
+        "S1 counted the votes of S1, S2 and S3.",
+        "S5 counted the votes of S3, S4 and S5, and has crashed since.",
+        "So S3 voted twice in term 3.",
     ]
+
+
+def test_votes_of_an_earlier_term_do_not_count_as_second_votes():
+    """S2 has won term 1, and goes on leading when it learns of term 2."""
+    loss = played(play="figure-8", without="F2.AllServers.2")[-1]
+    assert loss["how"][1:] == ["S2 was elected only in term 1."]
+
+
+@pytest.mark.parametrize(
+    "rule, awaited",
+    [
+        ("F2.AppendEntries.3", "S1 stores the same log as S5"),
+        ("F2.Leaders.3.1", "S2 knows that its whole log is stored by S1, S2, S3, S4 and S5"),
+    ],
+)
+def test_a_figure_that_is_stuck_says_in_a_students_words_what_does_not_happen(rule, awaited):
+    end = played(play="figure-8", without=rule)[-1]
+    assert end["why"] == f"The next step waits until {awaited}, but that doesn't happen."
+
+
+@pytest.mark.parametrize("rule", ["F2.Candidates.1", "F2.Followers.1"])
+def test_a_reason_has_one_full_stop(rule):
+    why = played(play="break F2.Candidates.1", without=rule)[-1]["why"]
+    assert "a leader is elected" in why and why.count(".") == 1
+
+
+def test_a_reason_is_told_in_full_even_if_it_names_code():
+    error = OutcomeUnknown("`apply` has not finished")
+    assert why_it_ends(error, "", []).why == "The next step's request gets no result: `apply` has not finished."
+
+
+def test_the_story_names_no_command_to_a_reader_of_the_page():
+    assert not [line for line in headlines(played(play="story")) if "figure-7" in line]
+
+
+@pytest.mark.parametrize(
+    "name, rule, hidden",
+    [
+        ("figure-8", "F2.AppendEntries.1", "On S1, the known leader is S2, and not S1."),
+        ("figure-8", "F2.Candidates.1.2", "On S1, votedFor is null, and not S1."),
+        ("figure-12", "F2.State.2", "On S1, votedFor is null, and not S1."),
+    ],
+)
+def test_a_scene_that_differs_only_in_what_is_not_drawn_keeps_its_title_and_names_that(name, rule, hidden):
+    ours, theirs = ([each for each in played(play=name, without=without) if "title" in each] for without in (rule, ""))
+    assert [scene["title"] for scene in ours] == [scene["title"] for scene in theirs]
+    assert any(f"only in what the picture doesn't show. {hidden}" in scene["text"] for scene in ours)
 
 
 def test_a_server_that_never_rests_is_named():
@@ -173,6 +226,28 @@ def test_after_a_click_on_the_time_line_an_arrow_key_goes_to_the_next_scene(page
     page.press("Home")
     page.until("document.body.dataset.time == 0")
     assert page.ask("getComputedStyle(document.querySelector('.track')).userSelect") == "none"  # or a drag gets stuck
+
+
+@pytest.mark.parametrize("rule", ["F2.RequestVote.2.1", "F2.Leaders.4"])
+def test_beside_a_violation_in_figure_8_the_labels_of_the_ring_can_be_read(page, rule):
+    open_at(page, page.url, 10**9, play="figure-8", without=rule)
+    page.until("document.body.dataset.lost")
+    page.press("Shift")  # waits for the next frame
+    label = "document.querySelector('.ring .label')"
+    assert page.ask(f"parseFloat(getComputedStyle({label}).fontSize) * {label}.getScreenCTM().a") >= 12
+    assert box_of(page, ".ring")["bottom"] <= box_of(page, "footer")["top"]
+
+
+def test_the_votes_for_a_leader_that_has_crashed_are_drawn_too(page):
+    open_at(page, page.url, 10**9, play="figure-8", without="F2.RequestVote.2.1")
+    page.until("document.querySelector('.votes .counted')")
+    assert page.ask("document.querySelectorAll('.votes .counted').length") == 4
+
+
+def test_a_lecture_shows_that_a_puzzle_is_solved(page):
+    open_solved(page, page.url, 0)
+    page.press("f")
+    assert text_of(page, ".puzzle") == "Solved in 2 moves"
 
 
 def test_our_exception_is_shown_only_to_a_reader_who_chooses_the_event(page):

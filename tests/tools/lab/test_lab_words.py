@@ -15,6 +15,7 @@ from lab_page import (
     choose,
     click,
     headline,
+    labels,
     open_at,
     open_first_screen,
     open_solved,
@@ -25,10 +26,18 @@ from lab_page import (
 )
 from web_site import local_lab
 
+from raft_threads.learn.lab.catalogue import catalogue
 from raft_threads.learn.lab.command import main
 from raft_threads.learn.lab.engine import Engine
+from raft_threads.learn.lab.page_files import page_as_one_file
 from raft_threads.learn.lab.puzzles import PUZZLES
+from raft_threads.learn.lab.recorded import moments_of
 from raft_threads.learn.rules import RULES
+from raft_threads.log import SnapshotMetadata
+from raft_threads.server.events.environment import Crashed
+from raft_threads.server.events.events import ElectionTimerSet, Restarted, StateSummary, Stopped
+from raft_threads.server.events.trace import Header, Trace
+from raft_threads.state import Role
 
 pytestmark = pytest.mark.timeout(180)
 
@@ -128,6 +137,52 @@ def test_a_rejected_act_does_not_block_the_next_one(page: Browser, url: str, key
         page.press(key)
     page.until(f"document.querySelector('{effect}')")
     assert "not possible" not in headline(page)
+
+
+@pytest.mark.parametrize(
+    ("acts", "key", "why"),
+    [([], "2", "A leader has no election timer"), ([[250_000, "add", "n2"]], "6", "Its own configuration doesn't")],
+)
+def test_a_server_that_cannot_time_out_says_why(page: Browser, url: str, acts: Any, key: str, why: str) -> None:
+    pause_at(page, url, 252_000, acts)
+    page.press(key)
+    click(page, "[data-do=timeout]")
+    says(page, f"n{key} can't time out")
+    assert text_of(page, ".say p").startswith(why)
+
+
+def test_an_event_of_a_list_that_is_scrolled_opens_at_its_top(page: Browser, url: str) -> None:
+    pause_at(page, url, 900_000, [[300_000 + 100_000 * number, "put", "x", "1", "n2"] for number in range(5)])
+    page.ask("document.querySelector('.grow').scrollTop = 400")
+    click_event(page, "commits entry 4")
+    assert box_of(page, ".event-part h2")["top"] >= box_of(page, ".grow")["top"]
+
+
+@pytest.mark.parametrize("seconds", [0.01, 0.05, 0.3])
+def test_the_time_line_of_a_trace_tells_a_crash_a_restart_and_a_stop_as_the_list_does(
+    page: Browser, tmp_path: Path, seconds: float
+) -> None:
+    """On real sockets, a server reports that it stops just before its crash. The trace ends soon after."""
+    state = StateSummary(1, Role.FOLLOWER, None, None, 0, 0, 0, 0)
+    records = [
+        Restarted("n1", 0.0, state, (), SnapshotMetadata()),
+        Stopped("n1", 0.7, state, None),
+        ElectionTimerSet("n1", 0.701, state._replace(role=Role.CANDIDATE), 0.2),  # a thread ends its last step
+        Crashed(0.703, "n1"),
+        Restarted("n1", 1.0, state, (), SnapshotMetadata()),
+        Stopped("n1", 1.0 + seconds, state, None),
+    ]
+    moments = moments_of(Trace(Header(("n1",)), records))
+    saved = tmp_path / "trace.html"
+    saved.write_text(page_as_one_file({**catalogue(), "begin_with": {"play": "trace"}, "moments": moments}), "utf-8")
+    page.open(saved.as_uri())
+    shows(page, "[data-server=n1]")
+    page.ask("document.querySelector('.track').focus()")
+    page.press("End")
+    marks = "[...document.querySelectorAll('.track :is(.crash, .restart, .stop)')]"
+    assert page.ask(f"{marks}.map((each) => each.classList[0])") == ["stop", "restart", "crash"]
+    texts = page.ask("[...document.querySelectorAll('.track text')].map((each) => each.textContent)")
+    assert texts[-2:] == ["n1 restarts", "n1 crashes"] and labels(page) == {"n1": "stopped"}
 
 
 def click_slowly(page: Browser, selector: str, meanwhile: Callable[[], None]) -> None:

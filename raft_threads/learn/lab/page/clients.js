@@ -19,10 +19,19 @@ const QUESTIONS = {
   Command: ({ command, sequence }) => (sequence ? `#${sequence} ${command}` : command),
   Query: ({ query }) => `${query.replace("get ", "")}?`,
   Register: () => "a session?",
-  ChangeMembers: () => "C_new",
+  ChangeMembers: changeOfMembers,
   TransferLeadership: ({ target }) => `transfer to ${target}`,
   TakeSnapshot: () => "snapshot",
 };
+
+// `add n6`, `remove n4`. A whole new list is told by how it differs from the `present` members.
+function changeOfMembers({ change, members }, present) {
+  const names = members.map((member) => member.split("=")[0]);
+  if (change !== "set") return `${change} ${names.join(", ")}`;
+  const [added, removed] = [names.filter((name) => !present.includes(name)), present.filter((name) => !names.includes(name))];
+  if (added.length && removed.length) return [...added.map((name) => `+${name}`), ...removed.map((name) => `−${name}`)].join(" ");
+  return removed.length ? `remove ${removed.join(", ")}` : `add ${added.join(", ")}`;
+}
 
 const short = (text) => (text.length > 18 ? `${text.slice(0, 17)}…` : text);
 function words(forms, { kind, fields }, about) {
@@ -37,7 +46,7 @@ function words(forms, { kind, fields }, about) {
 export function hear(state, { flight, ends: [from, to], at, left, lost, answers, ...message }) {
   const arrives = left || lost ? Infinity : at;
   if (!state.servers[from]) {
-    const says = words(QUESTIONS, message);
+    const says = words(QUESTIONS, message, state.servers[to]?.members ?? []);
     if (!state.asked.some((asked) => asked.flight === flight)) state.asked = [...state.asked.slice(1 - KEPT), { flight, client: from, server: to, says, arrives }];
     return says;
   }

@@ -2,7 +2,7 @@
 // The servers tell all of it. Here it is only counted.
 
 import { readsAt } from "./clients.js";
-import { isCommitted } from "./state.js";
+import { isCommitted, isOutside } from "./state.js";
 
 export function isNewestLeader(name, servers) {
   const leaders = Object.values(servers).filter(({ role }) => role === "leader");
@@ -36,18 +36,30 @@ export function counted(name, state, time, isOfVotes = false) {
   const storing = (wanted) => yes({ ...(isDecided && decided.by.match), ...server.match }, (index) => index >= wanted);
   // An older entry that a majority stores is not committed by that (§5.4.2).
   const old = !isDecided && storing(entry).length < 2 && server.log.findLast((each) => !isOwn(each));
-  if (old && !isCommitted(state, old) && councils(server, storing(old.index)).every(({ isEnough }) => isEnough)) {
-    return { what: `entry ${old.index}`, title: `entry ${old.index}, from term ${old.term}, is stored by`, yes: storing(old.index), by: server, old: old.term };
+  const isMajority = (servers) => councils(server, servers).every(({ isEnough }) => isEnough);
+  // Without a rule, matchIndex may count a server whose log has another entry there. That is no copy.
+  const copies = (index) => storing(index).filter((each) => !hasAnother(state.servers[each], server, index));
+  const count = (index, by) => ({ what: `entry ${index}`, title: `entry ${index} is stored by`, yes: copies(index), by });
+  if (old && !isCommitted(state, old) && isMajority(storing(old.index))) {
+    const why = isMajority(copies(old.index)) && { title: `entry ${old.index}, from term ${old.term}, is stored by`, old: old.term };
+    return { ...count(old.index, server), ...why };
   }
-  return entry ? { what: `entry ${entry}`, title: `entry ${entry} is stored by`, yes: storing(entry), by: isDecided ? decided.by : server } : undefined;
+  return entry ? count(entry, isDecided ? decided.by : server) : undefined;
+}
+
+// Whether the logs of two servers have different entries at an index.
+function hasAnother(one, other, index) {
+  const [term, wanted] = [one, other].map((server) => server?.log.find((entry) => entry.index === index)?.term);
+  return term !== undefined && wanted !== undefined && term !== wanted;
 }
 
 // What to call a server's only configuration. Another server may still use C_old,new, or have a newer one in its log.
-function configurationName({ members, log, start }, { servers }) {
-  const joint = Object.values(servers).find((server) => server.new_members);
+function configurationName({ members, log, start }, state) {
+  const servers = state.names.filter((name) => !isOutside(state, name)).map((name) => state.servers[name]);
+  const joint = servers.find((server) => server.new_members);
   if (joint) return String(joint.members) === String(members) ? "C_old" : "C_new";
   const latest = (entries) => entries.findLast(({ text }) => text.startsWith("C "))?.index;
-  return Object.values(servers).some((other) => latest(other.log) > (latest(log) ?? start)) ? "C_old" : "members";
+  return servers.some((other) => latest(other.log) > (latest(log) ?? start)) ? "C_old" : "members";
 }
 
 // The configurations that decide for a server: one, or C_old and C_new. Each with its members, those that agree, and

@@ -2,6 +2,7 @@
 
 import { find, html } from "./drawing.js";
 import { partOf } from "./side.js";
+import { isOutside } from "./state.js";
 
 const KEY_NAMES = { " ": "Space", Escape: "Esc", PageUp: "PgUp" };
 
@@ -22,6 +23,12 @@ function ruleItem({ catalogue, begin, leaveOut }, id) {
   return item(says, () => leaveOut(id), how, id);
 }
 
+function membershipItems(name, state) {
+  const standing = state.standings[name];
+  if (!standing) return [act("transfer", `Make ${name} the leader`), act("remove", `Remove ${name} from the cluster`)];
+  return [standing !== "removed" && act("add-again", `Try again to add ${name}`), isOutside(state, name) && act("stop", `Stop ${name}`)];
+}
+
 const MENUS = {
   cluster: ({ player: { run, story }, catalogue, begin, beginTour }) => [
     [3, 5, 7, 9].map((servers) => item(`${servers} servers`, () => begin({ servers, seed: run.seed ?? 5 }))),
@@ -35,8 +42,7 @@ const MENUS = {
   ],
   server: ({ player, chosen: [name] }) => [
     act("snapshot", `Have ${name} take a snapshot`),
-    act("transfer", `Make ${name} the leader`),
-    act("remove", `Remove ${name} from the cluster`),
+    membershipItems(name, player.story.state),
     html("hr"),
     player.story.state.names.map((other) => other !== name && item(`Disconnect it from ${other}`, () => player.act("cut", [name, other], [other, name]))),
   ],
@@ -74,7 +80,8 @@ export class Menu {
     const { element } = this;
     const { left, bottom, top } = button.getBoundingClientRect();
     this.button = button;
-    this.servers = this.page.player.story.state.names;
+    const { names, standings } = this.page.player.story.state;
+    this.servers = JSON.stringify([names, standings]);
     element.replaceChildren(html("ul", {}, MENUS[button.dataset.menu](this.page)));
     element.hidden = false;
     element.style.left = `${Math.max(8, Math.min(left, innerWidth - element.offsetWidth - 8))}px`;

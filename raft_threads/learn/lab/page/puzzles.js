@@ -124,15 +124,15 @@ export class Puzzle {
     const total = this.stretches({ moments, count: moments.findIndex(({ lost_property: lost }) => lost) }).length - 1;
     const end = `That was the last of the ${this.count} puzzles. “Leave out a rule” has all other rules to break.`;
     const make = () => [
-      this.title(`Solved in ${movesText(total)}`),
+      this.title(`Solved in ${movesText(total)}`, "solved"),
       html("p", { class: "told" }, this.following ? `Next: ${this.following.question}` : end),
       html("div", { class: "acts" }, this.next()),
     ];
     return { key: `${this.rule} solved ${total}`, make };
   }
 
-  title(text) {
-    return [html("p", { class: "steps" }, `Break it yourself: ${this.number + 1} of ${this.count}`), html("h2", {}, text)];
+  title(text, kind) {
+    return [html("p", { class: "steps" }, `Break it yourself: ${this.number + 1} of ${this.count}`), html("h2", { class: kind }, text)];
   }
 
   // The button that leads on from this puzzle.

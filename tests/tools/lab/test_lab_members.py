@@ -1,0 +1,255 @@
+"""A reader adds and removes servers, and always sees who is a member and why (§6). n2 is the first leader."""
+
+from collections.abc import Iterator
+from contextlib import closing
+
+import pytest
+from chromium import Browser
+from lab_page import (
+    choose,
+    click,
+    labels,
+    let_time_pass,
+    messages_across_a_wall,
+    open_at,
+    pause_at,
+    says,
+    shows,
+    take_the_clock,
+    text_of,
+)
+from web_site import local_lab
+
+from raft_threads.learn.lab.run import Run
+from raft_threads.learn.lab.settings import BadQuestion, Settings
+
+pytestmark = pytest.mark.timeout(300)
+
+REMOVE_N4 = [400_000, "remove", "n4", "n2"]
+EXPLANATION = "keeps running for election, because it doesn't know that it was removed"
+# The words and boxes of the picture that cover each other, or a band.
+COVERED = """(() => {
+  const all = (selector) => [...document.querySelectorAll(selector)];
+  const words = all('.ring :is(.label, .store rect, .councils text, .clients > text:not(.who), .clients rect)');
+  const meet = (one, other) => {
+    const [a, b] = [one, other].map((each) => each.getBoundingClientRect());
+    return a.left < b.right - 3 && b.left < a.right - 3 && a.top < b.bottom - 3 && b.top < a.bottom - 3;
+  };
+  const covers = (box, band) => Array.from({ length: band.getTotalLength() }, (_, at) =>
+    band.getPointAtLength(at).matrixTransform(band.getScreenCTM())).some(({ x, y }) =>
+      x > box.left - 2 && x < box.right + 2 && y > box.top - 2 && y < box.bottom + 2);
+  const name = (each) => each.textContent || each.parentNode.textContent;
+  const isOwn = (one, other) => ['.councils', '.clients'].some((layer) => one.closest(layer)?.contains(other));
+  const hidden = (one, at) => [...words.slice(at + 1), ...all('.seat')].filter((other) =>
+    (other.matches('.seat') || !isOwn(one, other)) && meet(one, other));
+  return words.flatMap((one, at) => [
+    ...hidden(one, at).map((other) => `${name(one)} / ${other.matches('.seat') ? 'a seat' : name(other)}`),
+    ...all('.council > path:first-child').filter((band) => covers(one.getBoundingClientRect(), band))
+      .map(() => `${name(one)} / a band`),
+  ]);
+})()"""
+
+
+@pytest.fixture(scope="module")
+def url() -> Iterator[str]:
+    with local_lab() as address:
+        yield address
+
+
+@pytest.fixture
+def page(browser: Browser) -> Iterator[Browser]:
+    """A window in which no script may fail. The browser also complains of a question that the lab rejects."""
+    browser.reset()
+    yield browser
+    assert not [line for line in browser.complaints() if "status of 400" not in line]
+
+
+def begin(page: Browser, url: str, time: int, *acts: list[object], **run: object) -> None:
+    pause_at(page, url, time, acts, **run)
+    take_the_clock(page)
+
+
+def add_a_server(page: Browser) -> None:
+    choose(page, "cluster", "[data-do=add]")
+
+
+def header(page: Browser) -> str:
+    return text_of(page, "[data-menu=cluster]")
+
+
+def listed_events(page: Browser) -> list[str]:
+    found: list[str] = page.ask("[...document.querySelectorAll('[data-event] span')].map((each) => each.textContent)")
+    return found
+
+
+def talks_to(page: Browser, server: str) -> set[str]:
+    """Return the servers whose messages have not been lost on their way to `server`."""
+    arrived = f"player.story.moments.filter(({{ ends, lost }}) => ends?.[1] == '{server}' && !lost)"
+    return set(page.ask(f"{arrived}.map(({{ ends }}) => ends[0])"))
+
+
+# Walls
+
+
+def test_a_newcomer_is_behind_the_wall_of_the_disconnected_leader_that_adds_it(page: Browser, url: str) -> None:
+    begin(page, url, 401_000, [400_000, "cut-off", "n2"])
+    add_a_server(page)
+    let_time_pass(page, 600_000)
+    page.press("6")
+    page.press("t")
+    for _ in range(20):
+        let_time_pass(page, 5_000)
+        assert not messages_across_a_wall(page)
+    assert talks_to(page, "n6") == {"n2"} and page.ask("document.querySelectorAll('.cuts path').length") == 1
+
+
+def test_a_newcomer_of_the_next_leader_does_not_reach_the_disconnected_one(page: Browser, url: str) -> None:
+    begin(page, url, 1_000_000, [400_000, "cut-off", "n2"])
+    add_a_server(page)
+    let_time_pass(page, 400_000)
+    page.press("6")
+    page.press("t")
+    let_time_pass(page, 200_000)
+    assert talks_to(page, "n6") == {"n1", "n3", "n4", "n5"} and header(page) == "6 servers"
+    assert page.ask("player.story.state.servers.n2.term") == 1
+
+
+def test_a_newcomer_moves_to_the_leader_if_the_client_has_first_asked_behind_the_wall() -> None:
+    with closing(Run(Settings())) as run:
+        run.go_to(400_000)
+        run.act("cut-off", "n4")
+        run.act("join", "n4")
+        run.go_to(900_000)
+        assert "n6" in run.cluster.members()
+        assert [link for link in run.cluster.network.cut_links() if "n6" in link] == [("n4", "n6"), ("n6", "n4")]
+
+
+def test_a_stored_link_whose_newcomer_reaches_both_sides_draws_only_the_links_that_are_cut(page, url) -> None:
+    begin(page, url, 500_000, [400_000, "cut-off", "n2"], [401_000, "add", "n2"])
+    assert page.ask("document.querySelectorAll('.cuts .severed').length") == 4
+
+
+@pytest.mark.parametrize("servers", [7, 9])
+def test_in_a_large_ring_messages_go_around_the_wall_of_a_neighbour(page: Browser, url: str, servers: int) -> None:
+    begin(page, url, 401_000, [400_000, "cut-off", "n3"], servers=servers)
+    for _ in range(12):
+        let_time_pass(page, 5_000)
+        assert not messages_across_a_wall(page)
+
+
+def test_a_held_message_that_is_released_does_not_pass_a_wall(page: Browser, url: str) -> None:
+    begin(page, url, 400_000, [399_000, "put", "x", "1", "n2"])
+    while not page.ask("!!document.querySelector('[data-from=n2][data-to=n5]')"):
+        let_time_pass(page, 1_000)
+    number = page.ask("document.querySelector('[data-from=n2][data-to=n5]').dataset.number")
+    for act in (f"'hold', {number}", "'cut-off', 'n5'", f"'hold', {number}"):
+        page.ask(f"player.act({act})")
+    for _ in range(6):
+        let_time_pass(page, 2_000)
+        assert not messages_across_a_wall(page)
+
+
+# Removed servers
+
+
+@pytest.mark.parametrize("more", [[], [[300_000, "pre-vote"]]], ids=["elections", "pre-votes"])
+def test_a_removed_follower_is_marked_and_explained_once(page: Browser, url: str, more: list[list[object]]) -> None:
+    begin(page, url, 6_000_000, *more, REMOVE_N4)
+    page.press(",")  # the page then builds the list anew
+    assert labels(page)["n4"] == "removed" and header(page) == "4 members"
+    assert not page.ask("document.querySelector('.council')")
+    events = listed_events(page)
+    assert events[0] == f"n4 {EXPLANATION}" and "n2 commits entry 3" in events
+    assert not [event for event in events[1:] if EXPLANATION in event or "ignore" in event]
+
+
+def test_the_page_says_why_the_others_ignore_a_removed_server_and_offers_to_stop_it(page: Browser, url: str) -> None:
+    begin(page, url, 1_000_000, REMOVE_N4)
+    says(page, f"n4 {EXPLANATION}")
+    assert "ignore it as long as they hear from a leader (§6)" in text_of(page, ".say p")
+    click(page, "[data-offer=stop-n4]")
+    says(page, "n4 is stopped")
+    assert "n4" not in labels(page) and header(page) == "4 servers" and not text_of(page, ".outsiders")
+    page.press("5")
+    assert text_of(page, ".controls .chosen") == "n5:"
+
+
+@pytest.mark.parametrize("settings, acts", [({"without": "S6.12"}, [REMOVE_N4]), ({"play": "membership"}, [])], ids=str)
+def test_a_run_that_is_about_the_elections_of_a_removed_server_still_tells_them(settings, acts) -> None:
+    with closing(Run(Settings(**settings))) as run:
+        for time, *act in acts:
+            run.go_to(time)
+            run.act(*act)
+        run.go_to(1_500_000)
+        elections = [
+            each
+            for each in run.moments.told
+            if "for election" in each.get("what", "") or each.get("rule") == "F2.Candidates.1"
+        ]
+        assert len(elections) > 1 and all(each["size"] == 2 for each in elections)
+
+
+def test_a_removed_server_makes_room_for_a_new_one(page: Browser, url: str) -> None:
+    begin(page, url, 900_000, REMOVE_N4, servers=9)
+    assert header(page) == "8 members"
+    add_a_server(page)
+    let_time_pass(page, 400_000)
+    assert header(page) == "9 servers" and set(labels(page)) == {f"n{number}" for number in (1, 2, 3, *range(5, 11))}
+    page.press("4")
+    assert text_of(page, ".controls .chosen") == "n10:"
+
+
+# Servers that were not added
+
+
+@pytest.mark.parametrize("acts, clicks", [([], 2), ([[399_000, "crash", "n2"]], 1)], ids=["twice", "after a crash"])
+def test_one_can_try_again_to_add_a_server(page: Browser, url: str, acts: list[list[object]], clicks: int) -> None:
+    begin(page, url, 400_000, *acts)
+    for _ in range(clicks):
+        add_a_server(page)
+    let_time_pass(page, 800_000)
+    (server,) = (name for name, label in labels(page).items() if label == "not added")
+    click(page, f"[data-offer=add-{server}]")
+    let_time_pass(page, 400_000)
+    assert labels(page)[server] == "" and header(page) == f"{5 + clicks} servers"
+
+
+def test_a_server_that_an_old_leader_may_still_add_is_not_stopped_for_good() -> None:
+    with closing(Run(Settings())) as run:
+        run.go_to(400_000)
+        run.act("cut-off", "n2")
+        run.act("join", "n2")
+        run.go_to(1_000_000)
+        with pytest.raises(BadQuestion, match="n6 may still become a member, because C_old,new is in the log of n2"):
+            run.act("stop", "n6")
+        run.act("heal")
+        run.go_to(2_000_000)
+        assert sum("know that it was not added" in moment.get("what", "") for moment in run.moments.told) == 1
+        run.act("stop", "n6")
+        assert "n6" not in run.cluster.running
+
+
+# The picture during a change
+
+
+@pytest.mark.parametrize(
+    "servers", [pytest.param(5, marks=pytest.mark.soak), pytest.param(7, marks=pytest.mark.soak), 9]
+)
+def test_during_a_change_no_word_or_box_covers_another_or_a_band(page: Browser, url: str, servers: int) -> None:
+    writes = [[300_000, "put", key, "1000", "n2"] for key in "xy"]
+    begin(page, url, 430_000, *writes, REMOVE_N4, servers=servers)
+    for size in ((1280, 800), (1000, 640), (390, 844)):
+        page.resize(*size)
+        shows(page, ".council.new")
+        assert page.ask(COVERED) == []
+
+
+def test_the_clients_line_names_the_server(page: Browser, url: str) -> None:
+    begin(page, url, 1_200_000, REMOVE_N4, [800_000, "add", "n2"])
+    assert page.ask("document.querySelector('.clients').textContent") == "clientremove n4 → okadd n6 → ok"
+
+
+def test_the_operators_line_names_the_servers_that_a_new_list_adds_and_removes(page: Browser, url: str) -> None:
+    open_at(page, url, 10**8, play="figure-11")
+    says(page, "C_new is committed")
+    assert "+S4 +S5 −S1 −S2 → " in page.ask("document.querySelector('.clients').textContent")
