@@ -42,9 +42,14 @@ class Standings:
         self._learners: dict[str, tuple[str, ...]] = {}
         # The newest term that has had a leader, and that leader.
         self._leader = (0, "")
+        # The newest term in which a leader has committed; and by server, the term of its last entry.
+        self._commit_term = 0
+        self._last_terms: dict[str, int] = {}
 
     def observe(self, record: environment.Record) -> None:
         """Note what `record` changes."""
+        if isinstance(record, events.Event):
+            self._last_terms[record.server] = record.state.last_log_term
         match record:
             case events.Restarted():
                 self._uses[record.server] = record.start.last_included_index, record.start.configuration
@@ -54,6 +59,8 @@ class Standings:
                 self._learners.pop(record.server, None)
             case events.CommitAdvanced():
                 self._note_commit(record.server, record.state.commit_index)
+                if record.state.role is Role.LEADER:
+                    self._commit_term = max(self._commit_term, record.state.term)
             case events.BecameLeader():
                 self._leader = max(self._leader, (record.state.term, record.server))
             case events.CatchUpBegan():
@@ -71,16 +78,18 @@ class Standings:
         """Return the standing of `server`. Before the first one has started, all count as members."""
         if server in self._members or not self._members:
             return MEMBER
-        if self._leader[1] in self._counting_on(server) or any(server in each for each in self._learners.values()):
+        if self._leader[1] in self._adding(server) or any(server in each for each in self._learners.values()):
             return JOINING
         return REMOVED if server in self._members_ever else NOT_ADDED
 
     def may_still_add(self, server: str) -> list[str]:
-        """Return the members whose logs have a change that adds `server`. As leaders, they would complete it."""
-        return [] if self.of(server) == REMOVED else sorted(self._members.intersection(self._counting_on(server)))
+        """Return the members whose logs have a change that adds `server`, and that may still be elected (§5.4.1)."""
+        members = self._members.intersection(self._adding(server))
+        return sorted(member for member in members if self._last_terms[member] >= self._commit_term)
 
-    def _counting_on(self, server: str) -> list[str]:
-        return [name for name, (_, configuration) in self._uses.items() if server in configuration]
+    def _adding(self, server: str) -> list[str]:
+        """Return the servers whose configuration includes `server`, and comes after the committed one."""
+        return [name for name, (index, uses) in self._uses.items() if server in uses and index > self._index]
 
 
 class FutileElections:

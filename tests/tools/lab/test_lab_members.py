@@ -49,6 +49,31 @@ COVERED = """(() => {
   ]);
 })()"""
 
+# Divides a ring into parts of neighbours in every possible way.
+WAYS_THAT_TOUCH_A_WALL = """(async (count, hasCouncils, width, height) => {
+  const { Ring, svg } = { ...(await import('/ring.js')), ...(await import('/drawing.js')) };
+  const canvas = document.body.appendChild(svg('svg', { width, height })), ring = new Ring({}, canvas);
+  const names = Array.from({ length: count }, (_, at) => `n${at + 1}`), found = [];
+  const points = ([a, b, c]) => Array.from({ length: 81 }, (_, at) => at / 80).map((t) => {
+    const [u, v, w] = [(1 - t) ** 2, 2 * t * (1 - t), t ** 2];
+    return { x: u * a.x + v * b.x + w * c.x, y: u * a.y + v * b.y + w * c.y };
+  });
+  ring.hasCouncils = hasCouncils;
+  for (let gaps = 1; gaps < 2 ** count; gaps += 1) {
+    const starts = names.map((_, at) => at).filter((at) => gaps & (1 << at));
+    const ends = [...starts.slice(1), starts[0] + count];
+    const parts = starts.map((start, at) => [...names, ...names].slice(start, ends[at]));
+    ring.place(names);
+    ring.cuts({ cut: [], parts, names });
+    const walls = ring.borders.flatMap(points);
+    for (const part of parts) for (const from of part) for (const to of part.filter((each) => each != from)) {
+      const isOnWall = ({ x, y }) => walls.some((wall) => (wall.x - x) ** 2 + (wall.y - y) ** 2 < 25);
+      if (points(ring.wayAround([from, to])).some(isOnWall)) found.push(`${from} ${to} in ${parts.join(' | ')}`);
+    }
+  }
+  return found;
+})"""
+
 
 @pytest.fixture(scope="module")
 def url() -> Iterator[str]:
@@ -137,6 +162,14 @@ def test_in_a_large_ring_messages_go_around_the_wall_of_a_neighbour(page: Browse
         assert not messages_across_a_wall(page)
 
 
+@pytest.mark.parametrize("size", [(700, 500), (360, 420)], ids=str)
+@pytest.mark.parametrize("has_bands", ["false", "true"])
+@pytest.mark.parametrize("count", [pytest.param(each, marks=[pytest.mark.soak] * (each != 6)) for each in range(3, 10)])
+def test_no_way_within_a_part_touches_a_wall_however_the_ring_is_divided(page, url, count, has_bands, size) -> None:
+    page.open(f"{url}picture.css")
+    assert page.ask(f"{WAYS_THAT_TOUCH_A_WALL}({count}, {has_bands}, ...{list(size)})") == []
+
+
 def test_a_held_message_that_is_released_does_not_pass_a_wall(page: Browser, url: str) -> None:
     begin(page, url, 400_000, [399_000, "put", "x", "1", "n2"])
     while not page.ask("!!document.querySelector('[data-from=n2][data-to=n5]')"):
@@ -219,9 +252,12 @@ def test_a_server_that_an_old_leader_may_still_add_is_not_stopped_for_good() -> 
         run.go_to(400_000)
         run.act("cut-off", "n2")
         run.act("join", "n2")
-        run.go_to(1_000_000)
+        while len(run.moments.leaders()) < 2:  # until the next leader commits, n2 can be elected again
+            run.go_to(run.now + 1_000)
         with pytest.raises(BadQuestion, match="n6 may still become a member, because C_old,new is in the log of n2"):
             run.act("stop", "n6")
+        run.go_to(1_000_000)
+        assert not run.moments.standings.may_still_add("n6")
         run.act("heal")
         run.go_to(2_000_000)
         assert sum("know that it was not added" in moment.get("what", "") for moment in run.moments.told) == 1
