@@ -3,23 +3,22 @@
 Links store acts, so what an act does to the cluster never changes. Whatever is new gets an act of its own.
 """
 
-import json
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Any, Protocol
 
 from raft_threads import membership, state_machine
 from raft_threads.learn.checks.properties import PERSISTENCE
+from raft_threads.learn.lab.clients import PATIENCE, start_client
 from raft_threads.learn.lab.losses import tell_of_loss
 from raft_threads.learn.lab.moments import Moments
 from raft_threads.learn.lab.partitions import cut_links, place_beside_its_leader
 from raft_threads.learn.lab.settings import MOST_SERVERS, BadQuestion
 from raft_threads.learn.lab.standings import MEMBER, NOT_ADDED, OUTSIDE, REMOVED
-from raft_threads.learn.lab.words import Words, as_sentence
+from raft_threads.learn.lab.words import Words
 from raft_threads.learn.simulation.cluster import SimulatedCluster, address_of
-from raft_threads.learn.simulation.network import Exchange, Refused, Weather
+from raft_threads.learn.simulation.network import Weather
 from raft_threads.learn.simulation.policies import MILLISECOND
-from raft_threads.learn.simulation.scheduler import SECOND
 from raft_threads.messages import REPLY_TO
 from raft_threads.server.events.environment import links_between
 from raft_threads.server.events.sentences import listed
@@ -27,21 +26,13 @@ from raft_threads.server.network.client_messages import (
     Change,
     ChangeMembers,
     Command,
-    CommandResult,
-    Done,
-    MembersReply,
-    Outcome,
     Query,
-    Refusal,
     TakeSnapshot,
     TransferLeadership,
 )
 from raft_threads.server.storage.interface import StorageError
 from raft_threads.state import Role
 
-# How long a client waits for an answer (seconds), and how many servers it asks.
-PATIENCE = 3
-MOST_TRIES = 20
 # A message takes long enough to be seen, and not too long for elections (§5.6). In the slow network it does.
 WEATHER = Weather(10 * MILLISECOND, 15 * MILLISECOND)
 SLOW_WEATHER = Weather(40 * MILLISECOND, 60 * MILLISECOND)
@@ -274,50 +265,9 @@ def remove(run: Run, server: str, leader: str) -> None:
 
 
 def ask(run: Run, text: str, server: str, request: Any) -> None:
-    """Have a client send `request` to `server`, and to others until one leads. It has a thread of its own."""
-    cluster, moments = run.cluster, run.moments
+    """Have a new client send `request` to `server`. `text` is what the page calls it."""
     known(run, [server])
-    number = next(run.client_numbers)
-    if isinstance(request, TakeSnapshot):
-        why, rule = "Each server takes its own snapshots.", "S7.1"
-    else:
-        why, rule = "Only the leader handles clients' requests.", "S8.1"
-
-    def main() -> None:
-        at, answer = server, None
-        for _ in range(MOST_TRIES):
-            asks = Words(f"A client asks {at}: {text}", why, rule)
-            moments.tell(asks.without(moments.without), client=number, text=text, server=at)
-            answer = Exchange(cluster.network, "client", at, request).wait(PATIENCE * SECOND)
-            if not (isinstance(answer, Refusal) and answer.outcome is Outcome.NOT_LEADER):
-                break
-            after = cluster.servers.index(at) + 1
-            in_turn = [answer.leader_id, *cluster.servers[after:], *cluster.servers]
-            at = next(each for each in in_turn if each and each not in moments.gone)
-            cluster.scheduler.park("a while", 20 * MILLISECOND)
-        hears = answer_to(text, answer, cluster.servers)
-        moments.tell(hears.without(moments.without), client=number, text=text, server=at, done=True)
-
-    cluster.scheduler.spawn(f"client {number}", main)
-
-
-def answer_to(text: str, answer: Any, servers: Sequence[str]) -> Words:
-    """Return the words for what a client hears."""
-    if isinstance(answer, Refusal):
-        fate = "may or may not have been executed" if answer.outcome is Outcome.UNKNOWN else "failed"
-        return Words(f"The client hears: {text} {fate}", as_sentence(answer.message, servers), "", 2)
-    if answer is None or isinstance(answer, Refused):
-        return Words(f"The client gets no answer: {text}", "The command may or may not have been executed.", "S8.3", 2)
-    gets_its_answer = f"The client gets its answer: {text}"
-    if isinstance(answer, Done):  # a transfer or a snapshot, which is not a command
-        return Words(gets_its_answer, f"The server reports: {answer.message}.", "", 2)
-    if isinstance(answer, MembersReply):
-        return Words(gets_its_answer, "C_new is committed, so the change is complete.", "", 2)
-    result = json.loads(answer.result) if isinstance(answer, CommandResult) else {}
-    if "value" in result:
-        reads = "finds no such key" if result["value"] is None else f"reads {result['value']}"
-        return Words(f"The client {reads}", "The leader answered without writing to its log.", "S8.8", 2)
-    return Words(gets_its_answer, "The leader has applied the command.", "F2.Leaders.2", 2)
+    start_client(run.cluster, run.moments, next(run.client_numbers), text, server, request)
 
 
 NAMES = (

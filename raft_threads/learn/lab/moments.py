@@ -152,7 +152,7 @@ class Moments:
 
     def take_away(self, server: str, why: str) -> None:
         """Tell that `server` stops for good, and take it out of the picture."""
-        self.tell(Words("is stopped", why, "", 2, "§6"), s=server, set=self._volatile(server, stopped=True))
+        self.tell(Words("stops", why, "", 2, "§6"), s=server, set=self._volatile(server, stopped=True))
         self.gone.add(server)
         self._servers.remove(server)
         self.tell(servers=list(self._servers), parts=self._parts())

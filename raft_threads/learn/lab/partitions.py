@@ -20,7 +20,7 @@ def place_beside_its_leader(cluster: SimulatedCluster, moments: Moments, newcome
     """Put `newcomer` on the side of the server that is `asked` to add it, and later on that of the one that does."""
 
     def adds_it(event: Event) -> bool:
-        return isinstance(event, CatchUpBegan) and newcomer in event.learners
+        return isinstance(event, CatchUpBegan) and newcomer in event.learners and newcomer not in moments.gone
 
     def follow(event: Event) -> None:
         # Otherwise it stays where it is: the reader may have disconnected it on purpose.

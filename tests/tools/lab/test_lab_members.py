@@ -201,7 +201,7 @@ def test_the_page_says_why_the_others_ignore_a_removed_server_and_offers_to_stop
     says(page, f"n4 {EXPLANATION}")
     assert "ignore it as long as they hear from a leader (§6)" in text_of(page, ".say p")
     click(page, "[data-offer=stop-n4]")
-    says(page, "n4 is stopped")
+    says(page, "n4 stops")
     assert "n4" not in labels(page) and header(page) == "4 servers" and not text_of(page, ".outsiders")
     page.press("5")
     assert text_of(page, ".controls .chosen") == "n5:"
