@@ -1,40 +1,38 @@
-"""What a reader can do to a cluster: each act is a name and arguments, and never waits (§5.5, §6, §7, §8)."""
+"""What a reader can do to a cluster: each act is a name and arguments, and never waits (§5.5, §6, §7, §8).
 
-import json
+Links store acts, so what an act does to the cluster never changes. Whatever is new gets an act of its own.
+"""
+
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Any, Protocol
 
-from raft_threads import state_machine
+from raft_threads import membership, state_machine
 from raft_threads.learn.checks.properties import PERSISTENCE
+from raft_threads.learn.lab.clients import PATIENCE, start_client
 from raft_threads.learn.lab.losses import tell_of_loss
 from raft_threads.learn.lab.moments import Moments
+from raft_threads.learn.lab.partitions import cut_links, place_beside_its_leader
 from raft_threads.learn.lab.settings import MOST_SERVERS, BadQuestion
-from raft_threads.learn.lab.words import Words, as_sentence, without_advice
+from raft_threads.learn.lab.standings import MEMBER, NOT_ADDED, OUTSIDE, REMOVED
+from raft_threads.learn.lab.words import Words
 from raft_threads.learn.simulation.cluster import SimulatedCluster, address_of
-from raft_threads.learn.simulation.network import Exchange, Refused, Weather
+from raft_threads.learn.simulation.network import Weather
 from raft_threads.learn.simulation.policies import MILLISECOND
-from raft_threads.learn.simulation.scheduler import SECOND
 from raft_threads.messages import REPLY_TO
 from raft_threads.server.events.environment import links_between
+from raft_threads.server.events.sentences import listed
 from raft_threads.server.network.client_messages import (
     Change,
     ChangeMembers,
     Command,
-    CommandResult,
-    Done,
-    MembersReply,
-    Outcome,
     Query,
-    Refusal,
     TakeSnapshot,
     TransferLeadership,
 )
 from raft_threads.server.storage.interface import StorageError
+from raft_threads.state import Role
 
-# How long a client waits for an answer (seconds), and how many servers it asks.
-PATIENCE = 3
-MOST_TRIES = 20
 # A message takes long enough to be seen, and not too long for elections (§5.6). In the slow network it does.
 WEATHER = Weather(10 * MILLISECOND, 15 * MILLISECOND)
 SLOW_WEATHER = Weather(40 * MILLISECOND, 60 * MILLISECOND)
@@ -58,12 +56,17 @@ def perform(run: Run, name: Any, *arguments: Any) -> None:
         raise BadQuestion(f"{name}: {error}") from error
 
 
+def present(run: Run) -> list[str]:
+    """Return the servers in the picture, up or down."""
+    return [server for server in run.cluster.servers if server not in run.moments.gone]
+
+
 def known(run: Run, servers: Iterable[Any]) -> list[str]:
     """Return `servers` if they are. Raises BadQuestion."""
     names = list(servers)
     for name in names:
-        if name not in run.cluster.servers:
-            raise BadQuestion(f"there is no server {name!r}; there are {', '.join(run.cluster.servers)}")
+        if name not in present(run):
+            raise BadQuestion(f"there is no server {name!r}; there are {', '.join(present(run))}")
     return names
 
 
@@ -90,10 +93,24 @@ def restart(run: Run, *servers: str) -> None:
 def timeout(run: Run, *servers: str) -> None:
     """Have servers start an election as in a transfer: without Pre-Vote, and even if the others hear from a leader."""
     for server in known(run, servers):
+        if why := _why_no_timeout(run.cluster, server):
+            run.moments.explain_act(Words("can't time out", why, "", 2), s=server)
         if server in run.cluster.running:
             run.moments.is_forcing_an_election = True
             run.cluster.node(server).expire_election_timer()
             run.moments.is_forcing_an_election = False
+
+
+def _why_no_timeout(cluster: SimulatedCluster, server: str) -> str:
+    """Return why `server` starts no election; nothing if it does."""
+    if server not in cluster.running:
+        return "It is down, so it has no election timer."
+    state = cluster.state(server)
+    if membership.may_start_election(state):
+        return ""
+    if state.role is Role.LEADER:
+        return "A leader has no election timer, because it waits for no heartbeats. Let a follower time out instead."
+    return "Its own configuration doesn't include it, so it starts no elections."
 
 
 # The network
@@ -102,21 +119,18 @@ def timeout(run: Run, *servers: str) -> None:
 def cut_off(run: Run, *servers: str) -> None:
     """Cut the links between these servers and all others."""
     group = known(run, servers)
-    cut(run, *links_between([group, set(run.cluster.servers) - set(group)]))
+    cut(run, *links_between([group, set(present(run)) - set(group)]))
 
 
 def cut(run: Run, *links: Sequence[str]) -> None:
     """Cut links, each a sender and a receiver. Messages on their way there are lost."""
-    cluster = run.cluster
-    gone = {(sender, receiver) for sender, receiver in (known(run, link) for link in links)}
-    cluster.cut_one_way(sorted(gone))
-    for flight in cluster.network.under_way():
-        if (flight.sender, flight.receiver) in gone:
-            cluster.network.lose(flight.number)
+    cut_links(run.cluster, {(sender, receiver) for sender, receiver in (known(run, link) for link in links)})
 
 
 def heal(run: Run) -> None:
     """Repair all links."""
+    if not run.moments.cut:
+        run.moments.explain_act(Words("There is no partition to heal", "All servers can reach each other.", "", 2))
     run.cluster.heal()
 
 
@@ -184,13 +198,64 @@ def transfer(run: Run, target: str, leader: str) -> None:
     ask(run, f"hand over to {target}", leader, TransferLeadership(known(run, [target])[0], PATIENCE))
 
 
+def join(run: Run, leader: str) -> None:
+    """Start another server on the leader's side of all walls, and have the leader add it to the cluster (§6)."""
+    known(run, [leader])
+    removed = [server for server in _servers_that_are(run, REMOVED) if server != leader]
+    if len(present(run)) >= MOST_SERVERS and removed:
+        _take_away(run, removed[0], "It was removed from the cluster, and the new server needs its place.")
+    join_again(run, _start_newcomer(run), leader)
+
+
+def join_again(run: Run, server: str, leader: str) -> None:
+    """Have the leader add a server that was started for that, and is not a member yet (§6)."""
+    known(run, [server, leader])
+    if run.moments.standings.of(server) == REMOVED:
+        raise BadQuestion(f"{server} was removed, and its term may depose the leader; add a new server instead")
+    if server == leader or (server in run.moments.known and run.moments.standings.of(server) == MEMBER):
+        raise BadQuestion(f"{server} is already in the cluster")
+    place_beside_its_leader(run.cluster, run.moments, server, leader)
+    _ask_to_add(run, server, leader)
+
+
+def stop(run: Run, server: str) -> None:
+    """Stop a server that is not a member, for good (§6). That makes room for another one."""
+    known(run, [server])
+    standings = run.moments.standings
+    if server not in run.moments.known or standings.of(server) not in OUTSIDE:
+        raise BadQuestion(f"{server} is in the cluster, or is being added; only a server outside it can stop for good")
+    if others := standings.may_still_add(server):
+        raise BadQuestion(f"{server} may still become a member, because C_old,new is in the log of {listed(others)}")
+    _take_away(run, server, "It is not a member, so the cluster does not need it.")
+
+
 def add(run: Run, leader: str) -> None:
-    """Start another server, and have the leader add it to the cluster (§6)."""
-    count = len(run.cluster.servers)
-    if count >= MOST_SERVERS:
-        raise BadQuestion(f"there are already {count} servers, and there is no room for more")
-    server = f"{run.cluster.servers[0][0]}{count + 1}"
+    """Do what `join` does, but make no room, and cut no link of the new server. Only stored links have this act."""
+    _ask_to_add(run, _start_newcomer(run), leader)
+
+
+def _servers_that_are(run: Run, standing: str) -> list[str]:
+    return [server for server in present(run) if run.moments.standings.of(server) == standing]
+
+
+def _start_newcomer(run: Run) -> str:
+    """Start a server whose name the cluster has never used, and return that. Raises BadQuestion."""
+    if len(present(run)) >= MOST_SERVERS:
+        waiting = _servers_that_are(run, NOT_ADDED)
+        way_out = f"; try again to add {waiting[0]}, or stop it" if waiting else ""
+        raise BadQuestion(f"there are already {len(present(run))} servers, and there is no room for more{way_out}")
+    server = f"{run.cluster.servers[0][0]}{len(run.cluster.servers) + 1}"
     run.cluster.start_newcomer(server)
+    return server
+
+
+def _take_away(run: Run, server: str, why: str) -> None:
+    run.moments.take_away(server, why)
+    if server in run.cluster.running:
+        run.cluster.crash(server)
+
+
+def _ask_to_add(run: Run, server: str, leader: str) -> None:
     ask(run, f"add {server}", leader, ChangeMembers(Change.ADD, (f"{server}={address_of(server)}",), PATIENCE))
 
 
@@ -200,49 +265,13 @@ def remove(run: Run, server: str, leader: str) -> None:
 
 
 def ask(run: Run, text: str, server: str, request: Any) -> None:
-    """Have a client send `request` to `server`, and to others until one leads. It has a thread of its own."""
-    cluster, moments = run.cluster, run.moments
+    """Have a new client send `request` to `server`. `text` is what the page calls it."""
     known(run, [server])
-    number = next(run.client_numbers)
-    if isinstance(request, TakeSnapshot):
-        why, rule = "Each server takes its own snapshots.", "S7.1"
-    else:
-        why, rule = "Only the leader handles clients' requests.", "S8.1"
-
-    def main() -> None:
-        at, answer = server, None
-        for _ in range(MOST_TRIES):
-            asks = Words(f"A client asks {at}: {text}", why, rule)
-            moments.tell(asks.without(moments.without), client=number, text=text, server=at)
-            answer = Exchange(cluster.network, "client", at, request).wait(PATIENCE * SECOND)
-            if not (isinstance(answer, Refusal) and answer.outcome is Outcome.NOT_LEADER):
-                break
-            at = answer.leader_id or cluster.servers[(cluster.servers.index(at) + 1) % len(cluster.servers)]
-            cluster.scheduler.park("a while", 20 * MILLISECOND)
-        hears = answer_to(text, answer, cluster.servers)
-        moments.tell(hears.without(moments.without), client=number, text=text, server=at, done=True)
-
-    cluster.scheduler.spawn(f"client {number}", main)
+    start_client(run.cluster, run.moments, next(run.client_numbers), text, server, request)
 
 
-def answer_to(text: str, answer: Any, servers: Sequence[str]) -> Words:
-    """Return the words for what a client hears."""
-    if isinstance(answer, Refusal):
-        fate = "may or may not have been executed" if answer.outcome is Outcome.UNKNOWN else "failed"
-        return Words(f"The client hears: {text} {fate}", as_sentence(without_advice(answer.message), servers), "", 2)
-    if answer is None or isinstance(answer, Refused):
-        return Words(f"The client gets no answer: {text}", "The command may or may not have been executed.", "S8.3", 2)
-    gets_its_answer = f"The client gets its answer: {text}"
-    if isinstance(answer, Done):  # a transfer or a snapshot, which is not a command
-        return Words(gets_its_answer, f"The server reports: {answer.message}.", "", 2)
-    if isinstance(answer, MembersReply):
-        return Words(gets_its_answer, "C_new is committed, so the change is complete.", "", 2)
-    result = json.loads(answer.result) if isinstance(answer, CommandResult) else {}
-    if "value" in result:
-        reads = "finds no such key" if result["value"] is None else f"reads {result['value']}"
-        return Words(f"The client {reads}", "The leader answered without writing to its log.", "S8.8", 2)
-    return Words(gets_its_answer, "The leader has applied the command.", "F2.Leaders.2", 2)
-
-
-NAMES = "put get crash restart timeout cut-off cut heal lose hold slow pre-vote add remove snapshot transfer".split()
+NAMES = (
+    *"put get crash restart timeout cut-off cut heal lose hold slow pre-vote snapshot transfer".split(),
+    *"join join-again remove stop add".split(),
+)
 ACTS: dict[str, Callable[..., None]] = {name: globals()[name.replace("-", "_")] for name in NAMES}
