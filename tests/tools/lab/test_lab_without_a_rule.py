@@ -12,7 +12,7 @@ from raft_threads.learn.lab.dead_ends import why_it_ends
 from raft_threads.learn.lab.moments import servers_after
 from raft_threads.learn.lab.puzzles import PUZZLES
 from raft_threads.learn.lab.run import Run
-from raft_threads.learn.lab.settings import Settings
+from raft_threads.learn.lab.settings import STORIES, Settings
 from raft_threads.learn.rules import RULES
 from raft_threads.server.network.client_messages import OutcomeUnknown
 
@@ -65,6 +65,19 @@ def test_no_headline_of_a_puzzle_that_is_played_on_without_any_rule_is_for_opera
 def test_no_headline_of_a_figure_without_any_rule_is_for_operators(name):
     for rule in RULES:
         assert not list(filter(NOT_FOR_STUDENTS.search, headlines(played(play=name, without=rule)))), rule
+
+
+@pytest.mark.timeout(60)
+def test_a_story_ends_although_its_client_never_gets_an_answer():
+    (end,) = (moment for moment in played(play="exactly-once", without="F2.State.3") if "stuck" in moment)
+    assert "gets no result" in end["why"]
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("name", STORIES)
+def test_each_story_ends_without_any_rule(name):
+    for rule in RULES:
+        assert len(played(play=name, without=rule)) < 100_000, rule
 
 
 TWO_WRITES = [[301_000, "put", "x", "1", "n3"], [311_000, "put", "x", "2", "n2"], [321_000, "timeout", "n3"]]
