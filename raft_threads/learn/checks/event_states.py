@@ -107,6 +107,7 @@ class StatesOfEvents:
             last_applied=state.last_applied,
             applied=applied,
             restored=self._restored.get(server, 0),
+            installed=type(event) is events.SnapshotInstalled,
             leader_id=state.leader_id,
             disk=self._disks[server],
             restarted=restarted,

@@ -114,6 +114,8 @@ class ServerState(NamedTuple):
     applied: tuple[Entry, Any] | None = None
     # The last entry of the snapshot that its state machine has restored since it started; 0 if there is none.
     restored: int = 0
+    # Whether this step has installed a snapshot (§7). Printed lines show that only by their `first_index`.
+    installed: bool = False
     leader_id: str | None = None
     # What is definitely on disk. None: all of this state.
     disk: Disk | None = None
