@@ -6,12 +6,14 @@ from contextlib import suppress
 import pytest
 
 from raft_threads import SERVER_OPTIONS, OutcomeUnknown, Timing, replication
-from raft_threads.learn.clusters.cluster import NotRunning
-from raft_threads.learn.simulation.chaos import PROFILES
+from raft_threads.learn.clusters.servers import NotRunning
+from raft_threads.learn.simulation.chaos import PROFILES, Chaos
 from raft_threads.learn.simulation.cluster import SimulatedCluster
 from raft_threads.messages import TimeoutNow
 from raft_threads.server.events import events
+from raft_threads.server.events.environment import links_between
 from raft_threads.server.options import Options
+from raft_threads.state import Role
 
 
 def put_and_read(cluster):
@@ -56,8 +58,20 @@ def find_leaders_and_take_snapshots(cluster):
         cluster.take_snapshot("n2")
 
 
+def elect(cluster):
+    for server in ("n1", "n2", "n3", "n1"):
+        cluster.put("x", server)
+        assert cluster.state(cluster.elect(server)).role is Role.LEADER
+
+
+def add_and_remove(cluster):
+    cluster.join("n4")
+    assert cluster.add("n4").servers == ("n1", "n2", "n3", "n4") == cluster.members()
+    assert cluster.remove("n1").servers == ("n2", "n3", "n4") == cluster.members()
+
+
 SCENARIOS = [put_and_read, put_and_read_in_three_threads, wait_for_all, transfer, change_members]
-SCENARIOS += [find_leaders_and_take_snapshots]
+SCENARIOS += [find_leaders_and_take_snapshots, elect, add_and_remove]
 
 
 @pytest.mark.timeout(900)
@@ -154,15 +168,67 @@ def test_without_faults_a_wait_for_a_server_that_the_scenario_has_crashed_says_s
 
 def test_a_server_that_the_faults_have_crashed_is_named_as_such_and_can_still_be_crashed(led):
     with led.faults():
-        led.run_until(lambda: led.to_be_restarted, "a server crashes")
-        (down,) = led.to_be_restarted
+        led.run_until(lambda: led.random_faults.to_be_restarted, "a server crashes")
+        (down,) = led.random_faults.to_be_restarted
         with pytest.raises(NotRunning, match=f"the faults have crashed {down}, and will restart it"):
             led.state(down)
         led.crash(down)
-        assert down not in led.running and not led.to_be_restarted
+        assert down not in led.running and not led.random_faults.to_be_restarted
 
 
 @pytest.mark.parametrize("call", [lambda cluster: cluster.transfer("n9"), lambda cluster: cluster.change_members("n9")])
 def test_a_mistyped_name_is_rejected_at_once_under_faults(led, call):
     with led.faults(), pytest.raises(NotRunning, match="there is no server 'n9'"):
         call(led)
+
+
+@pytest.fixture
+def no_fault_comes(monkeypatch):
+    """Leave it to the test to cause the faults in a block."""
+    monkeypatch.setattr(Chaos, "start", lambda chaos: None)
+
+
+def test_under_faults_elect_outlasts_a_long_partition(led, no_fault_comes):
+    with led.faults():
+        led.cut_one_way(links_between([["n1"], ["n2"], ["n3"]]))
+        led.begin(lambda: led.run_for(led.patience / 2) or led.heal())
+        assert led.elect("n2") == "n2"
+
+
+def test_a_failed_election_blames_the_log_only_if_another_one_is_more_up_to_date(cluster):
+    cluster.elect("n1")
+    cluster.wait_until_applied_everywhere()
+    cluster.isolate("n3")
+    with pytest.raises(TimeoutError, match="n3 is candidate in term") as raised:
+        cluster.elect("n3")
+    assert "up-to-date" not in str(raised.value)
+    cluster.put("x", "1")
+    with pytest.raises(TimeoutError, match="n3 was not elected; its log is less up-to-date than that of n1 and n2"):
+        cluster.elect("n3")
+
+
+def run_until_n1_is_down(cluster):
+    while "n1" in cluster.running:  # a crash is no event of a server, so `run_until` may miss it
+        cluster.run_for(0.001)
+
+
+def test_a_cluster_of_one_keeps_its_server_if_that_is_down_when_another_is_added():
+    with SimulatedCluster(["n1"], timing=Timing()) as cluster:
+        cluster.join("n2")
+        with cluster.faults():
+            run_until_n1_is_down(cluster)
+            assert cluster.add("n2").servers == ("n1", "n2")
+
+
+def test_it_also_keeps_a_server_that_the_scenario_has_crashed():
+    with SimulatedCluster(["n1"], timing=Timing()) as cluster:
+        cluster.join("n2")
+        cluster.crash("n1")
+        cluster.begin(lambda: cluster.run_for(1) or cluster.restart("n1"))
+        assert cluster.add("n2").servers == ("n1", "n2")
+
+
+def test_the_members_include_a_server_that_the_faults_have_crashed():
+    with SimulatedCluster(["n1"], timing=Timing()) as cluster, cluster.faults():
+        run_until_n1_is_down(cluster)
+        assert cluster.members() == ("n1",)

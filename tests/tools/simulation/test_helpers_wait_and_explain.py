@@ -3,7 +3,7 @@
 import pytest
 
 from raft_threads import NotExecuted, OutcomeUnknown, Timing
-from raft_threads.learn.clusters.cluster import NotRunning
+from raft_threads.learn.clusters.servers import NotRunning
 from raft_threads.learn.simulation.cluster import SimulatedCluster
 from raft_threads.learn.simulation.disk import DiskBehaviour
 from raft_threads.learn.simulation.network import Weather

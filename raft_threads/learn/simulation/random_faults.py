@@ -1,0 +1,91 @@
+"""A block of a scenario under random faults (§5.5), in which any of its methods may fail on sound servers."""
+
+from bdb import BdbQuit
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+
+from raft_threads.learn.clusters.retries import ATTEMPTS, Attempt
+from raft_threads.learn.clusters.servers import NotRunning
+from raft_threads.learn.clusters.waits import NEVER_ELAPSES
+from raft_threads.learn.simulation.chaos import AFTERMATH, PROFILES, Chaos, Target, profile_named
+from raft_threads.learn.simulation.disk import DiskBehaviour
+from raft_threads.server.network.client_messages import NoResult, QueryFailed
+
+
+class RandomFaults:
+    """Runs such blocks, and lets the scenario's methods outlast their faults."""
+
+    def __init__(self, cluster: Target) -> None:
+        self._cluster = cluster
+        self._blocks: list[Chaos] = []
+
+    @property
+    def are_on(self) -> bool:
+        """Whether the scenario is in a block."""
+        return bool(self._blocks)
+
+    @property
+    def to_be_restarted(self) -> list[str]:
+        """The servers that the faults have crashed, and will restart."""
+        return [server for chaos in self._blocks for server in chaos.crashed]
+
+    def keep_trying[T](self, call: Callable[[Attempt], T], seconds: float) -> T:
+        """Return the result of `call`. While the faults may be why it has none, repeat it for up to `seconds`."""
+        cluster, deadline, is_repeated = self._cluster, self._cluster.now + seconds, False
+        while True:
+            were_on = self.are_on  # another thread may end the block during the call
+            try:
+                return call(Attempt(is_repeated, seconds / ATTEMPTS if were_on else None))
+            except QueryFailed:
+                raise
+            except NotRunning as error:
+                if error.server not in self.to_be_restarted or cluster.now >= deadline:
+                    raise
+                self.wait_for_restart(error.server)
+            except NoResult, TimeoutError:
+                if not (were_on or self.are_on) or cluster.now >= deadline or cluster.why_nothing_runs:
+                    raise
+                cluster.run_for(cluster.timing.heartbeat_interval)  # in virtual time, nothing would change otherwise
+            is_repeated = True
+
+    def wait_for_restart(self, server: str) -> None:
+        """If the faults have crashed `server`, wait until they restart it."""
+        if server in self.to_be_restarted and server not in self._cluster.running:
+            self._cluster.run_until(lambda: server in self._cluster.running, f"{server} restarts")
+
+    @contextmanager
+    def block(self, name: str) -> Iterator[None]:
+        """Run a block under the faults of a profile, and then repair everything: see `SimulatedCluster.faults`."""
+        cluster = self._cluster
+        if name not in PROFILES:
+            raise ValueError(f"a block can have the faults of {', '.join(PROFILES)}, but not of {name!r}")
+        if cluster.timing.election_timeout_min >= NEVER_ELAPSES:
+            advice = "pass timing=raft_threads.Timing() to SimulatedCluster"
+            raise ValueError(f"no server of this cluster times out, so none would replace a crashed leader; {advice}")
+        dice = cluster.dice(f"faults from {cluster.scheduler.now_ns}")
+        profile = replace(profile_named(name, dice), between_changes=0.0, between_deaths=0.0)
+        tendencies, weather = cluster.scheduler.policy.tendencies, cluster.network.weather
+        behaviours = {server: disk.behaviour for server, disk in cluster.disks.items()}
+        chaos = Chaos(cluster, profile, dice)
+
+        def repair() -> None:
+            chaos.stop()
+            while chaos.faults_in_progress:  # such as a transfer, which would surprise the code after the block
+                cluster.run_for(AFTERMATH)
+            self._blocks.remove(chaos)
+            cluster.scheduler.policy.become(tendencies)
+            cluster.network.weather = weather
+            for server, disk in cluster.disks.items():
+                disk.behaviour = behaviours.get(server, DiskBehaviour())
+
+        self._blocks.append(chaos)
+        cluster.scheduler.policy.become(profile.tendencies)
+        chaos.start()
+        try:
+            yield
+        except Exception as error:
+            if cluster.scheduler.failed_task is None and not isinstance(error, BdbQuit):  # else the run has ended
+                repair()
+            raise
+        repair()
