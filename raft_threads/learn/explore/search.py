@@ -34,7 +34,7 @@ class TooManyStates(Exception):
 
 
 class Search:
-    """Searches within one set of bounds after another. `states` says how far it has come, even after Ctrl-C."""
+    """Searches within one set of bounds after another. `states` says how far it has come."""
 
     def __init__(
         self, most_states: int, symmetry: bool = True, tell: Callable[[Search], None] = lambda search: None
@@ -52,6 +52,8 @@ class Search:
         self.is_complete = False
         # All runs of so many steps have been tried within the last bounds.
         self.depth = 0
+        # The memory that the last bounds take, counted in states of a cluster.
+        self.weight = 0
         # Whether an entry is committed in any state so far. Election Safety can be violated even if none is.
         self.has_committed = False
 
@@ -109,7 +111,8 @@ class Search:
     def _count(self, model: Model, cluster: Cluster, states: int) -> None:
         self.states[model.bounds] = states
         self.has_committed |= bool(cluster.history.committed)
-        if max(states, len(model.values) * _WEIGHT_OF_A_SERVER) > self._most_states:
+        self.weight = max(states, len(model.values) * _WEIGHT_OF_A_SERVER)
+        if self.weight > self._most_states:
             raise TooManyStates
         self._visits += 1
         if self._visits % 100 == 0:

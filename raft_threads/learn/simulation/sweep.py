@@ -3,6 +3,7 @@
 import time
 from collections import Counter
 from collections.abc import Sequence
+from contextlib import closing
 from textwrap import indent
 
 from raft_threads.cli.process_pools import results_of
@@ -61,17 +62,20 @@ class Summary:
         ]
 
 
-def sweep(plans: Sequence[Plan], jobs: int) -> Summary:
-    """Run all `plans`; print each failure as soon as it is found, and in the end what was explored."""
+def sweep(plans: Sequence[Plan], jobs: int, exit_first: bool = False) -> Summary:
+    """Run all `plans`, or with `exit_first`, up to the first that fails. Print each failure, and what was explored."""
     began = time.monotonic()
     summary = Summary()
     progress = Progress(len(plans), "seeds")
-    for _, result in results_of(run, plans, jobs):
-        summary.add(result)
-        if result.failure is not None:
-            progress.end_line()
-            print(f"seed {result.plan.seed} failed: {result.failure}\n{indent(result.report, '  ')}", flush=True)
-        progress.advance(1, f"{len(summary.failures)} failed")
+    with closing(results_of(run, plans, jobs)) as results:
+        for plan, result in results:
+            summary.add(result)
+            if result.failure is not None:
+                progress.end_line()
+                print(f"seed {plan.seed} failed: {result.failure}\n{indent(result.report, '  ')}", flush=True)
+                if exit_first:
+                    break
+            progress.advance(1, f"{len(summary.failures)} failed")
     progress.end_line()
     print("\n".join(summary.lines(time.monotonic() - began)))
     return summary

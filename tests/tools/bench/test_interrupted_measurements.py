@@ -42,6 +42,8 @@ def is_there(pid: int) -> bool:
     "command, starts, count, number",
     [
         ("simulate --seeds 0:100 --seconds 1000 --jobs 2", "spawn_main", 2, signal.SIGINT),
+        ("explore --jobs 2", "spawn_main", 2, signal.SIGINT),
+        ("explore --jobs 2", "spawn_main", 2, signal.SIGTERM),
         ("figure-16 --real --trials 100 --lines 150-300", "serve", 5, signal.SIGTERM),
     ],
 )
@@ -94,3 +96,16 @@ def test_a_sweep_goes_on_when_its_terminal_is_closed_if_it_was_told_so() -> None
         os.killpg(process.pid, signal.SIGHUP)
         output, _ = process.communicate(timeout=PATIENCE)
     assert (process.returncode, output.split(":")[0]) == (0, "4 seeds")
+
+
+def test_the_processes_of_a_sweep_end_when_it_is_killed() -> None:
+    command = command_line(*"simulate --seeds 0:100 --seconds 1000 --jobs 2".split())
+    with subprocess.Popen(command, stderr=subprocess.DEVNULL, env=environment(), start_new_session=True) as process:
+        try:
+            wait_until(lambda: len(children(process.pid, "spawn_main")) == 2, "it does not start two processes")
+            started = children(process.pid, "spawn_main")
+            process.kill()
+            wait_until(lambda: not any(map(is_there, started)), f"{started} are left")
+        except BaseException:
+            os.killpg(process.pid, signal.SIGKILL)
+            raise

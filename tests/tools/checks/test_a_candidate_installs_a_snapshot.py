@@ -33,7 +33,7 @@ def test_a_vote_is_still_wrong_if_the_voter_has_more_than_the_snapshot():
 
 
 def verdict_on_lines(say, begins_at=1, **late):
-    """S3 runs for election with a log that `begins_at`, then prints `late`, and gets the vote of S2, which has two entries."""
+    """S3 runs for election without entries, then prints `late`, and gets the vote of S2, which has two."""
     first = {"term": 1, "role": "follower", "voted_for": 1, "commit_index": 0, "log": [], "first_index": 1}
     candidate = {"server": 3, "term": 2, "role": "candidate", "voted_for": 3, "first_index": begins_at}
     lines = [

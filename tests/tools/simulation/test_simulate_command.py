@@ -9,7 +9,8 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from commands_in_process import Say
+from commands_in_process import Say, build_parser
+from edited_copies import edited_copy, run_in
 from processes import ROOT, command_line, environment
 from systems import RUN_DEMO
 
@@ -37,7 +38,7 @@ def test_a_sweep_says_what_was_explored_and_ends_with_0(say: Say) -> None:
 def test_machines_share_the_seeds_of_a_sweep(monkeypatch: pytest.MonkeyPatch, say: Say) -> None:
     swept: list[int] = []
 
-    def sweep(plans: Sequence[Plan], jobs: int) -> Summary:
+    def sweep(plans: Sequence[Plan], jobs: int, exit_first: bool) -> Summary:
         swept.extend(plan.seed for plan in plans)
         return Summary()
 
@@ -115,3 +116,39 @@ def test_a_file_that_cannot_be_written_is_one_clear_line(say: Say) -> None:
     code, _, err = say("simulate --seed 3 --seconds 0.1 --trace missing/run.jsonl")
     assert code == 1
     assert err.startswith("raft-threads simulate: ") and err.count("\n") == 1
+
+
+def failures_and_sums(out: str) -> str:
+    """Return what a sweep has printed, without the real time."""
+    return re.sub(r" in [\d.]+ s, \d+ per second", "", out)
+
+
+@pytest.mark.timeout(300)
+def test_the_report_is_the_same_with_any_number_of_jobs_and_x_stops_at_the_first_failing_seed(tmp_path: Path) -> None:
+    edited_copy(tmp_path, "election.py", "return state.voted_for is None or", "return True or")
+    command = "simulate --profile hostile --servers 5 --seconds 2 --seeds 0:4"
+    alone, shared, stopped = (run_in(tmp_path, f"{command} {more}") for more in ("--jobs 1", "--jobs 3", "--jobs 3 -x"))
+    failed = re.findall(r"^seed (\d) failed", alone.stdout, re.MULTILINE)
+    assert len(failed) > 1 and failures_and_sums(shared.stdout) == failures_and_sums(alone.stdout)
+    assert re.findall(r"^seed (\d) failed", stopped.stdout, re.MULTILINE) == failed[:1] and stopped.returncode == 1
+    assert f"\n{int(failed[0]) + 1} seeds: " in stopped.stdout and "Traceback" not in stopped.stderr
+
+
+@pytest.mark.parametrize("arguments", ["--seeds 0:2 --seconds 1", "--seeds 0:2 --server raft_threads/first_server.py"])
+def test_a_written_breakpoint_gets_the_terminal_whatever_jobs_says(tmp_path: Path, arguments: str) -> None:
+    edited_copy(tmp_path, "election.py", "    state.current_term += 1", "    breakpoint(); state.current_term += 1")
+    ended = run_in(tmp_path, f"simulate {arguments} --jobs 2", typed="p 6 * 7\nq\ny\n")
+    assert "(Pdb) 42" in ended.stdout
+
+
+def test_so_does_one_in_a_module_beside_a_one_file_server(tmp_path: Path) -> None:
+    (tmp_path / "mine.py").write_text("import helper\nfrom raft_threads.first_server import *", encoding="utf-8")
+    (tmp_path / "helper.py").write_text("breakpoint()\npass", encoding="utf-8")
+    command = command_line(*"simulate --server mine.py --seeds 0:2 --jobs 2".split())
+    ended = subprocess.run(command, cwd=tmp_path, env=environment(), input=b"p 6 * 7\nq\ny\n", capture_output=True)
+    assert b"(Pdb) 42" in ended.stdout
+
+
+def test_a_sweep_uses_all_cores_by_default(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("os.process_cpu_count", lambda: 7)
+    assert build_parser().parse_args("simulate --seeds 0:2".split()).jobs == 7
