@@ -58,10 +58,10 @@ def make_copy(name, folder):
         (folder / "raft_threads" / file).write_text(text, encoding="utf-8")
 
 
-def failures_of(folder, seeds, properties_only=True, jobs=1, profile="all"):
+def failures_of(folder, seeds, properties_only=True, jobs=1, profile="all", exit_first=False):
     """Run a range of `seeds` in the copy of a variant. Return by seed what has failed, and all that was printed."""
     options = f"--profile {profile} --servers 5 --seeds {seeds.start}:{seeds.stop} --jobs {jobs}"
-    options += " --properties-only" * properties_only
+    options += " --properties-only" * properties_only + " -x" * exit_first
     command = [sys.executable, "-X", "utf8", "-m", "raft_threads", "simulate", *options.split()]
     environment = {**os.environ, "PYTHONPATH": str(folder)}
     ran = subprocess.run(command, cwd=folder, env=environment, capture_output=True, encoding="utf-8")

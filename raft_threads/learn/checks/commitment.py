@@ -80,7 +80,7 @@ class Commitment:
             text = f"{there.server} has committed entry {first.index} of term {first.term}, but {now.server} commits "
             text += f"another entry there, of term {differs.term}"
             rules = ["F2.Leaders.4"] if leads else rules_of_followers(now)
-            facts.wrong(STATE_MACHINE_SAFETY, text, there, now, *rules, is_lost=True)
+            facts.wrong(STATE_MACHINE_SAFETY, text, there, now, *rules, is_lost=True, lost_entry=first)
         elif leads:
             self._see_committed(entry, now)
 
@@ -142,7 +142,7 @@ class Commitment:
             text += f"which was committed in term {commit.term}"
             earlier = leader if later is commit else commit
             rules = ("F2.RequestVote.2.2", "F2.Leaders.4", "F2.State.3")
-            self._facts.wrong(LEADER_COMPLETENESS, text, earlier, later, *rules, is_lost=True)
+            self._facts.wrong(LEADER_COMPLETENESS, text, earlier, later, *rules, is_lost=True, lost_entry=entry)
 
     # What a leader believes (Fig. 2, matchIndex)
 

@@ -14,6 +14,7 @@ class Finding(NamedTuple):
     that of the state that is wrong, in the order in which the judge sees them. `advice` explains the first rule.
     `lacks_a_line`: one more printed line could have shown that nothing is wrong. `undoes_a_commit`: a server
     deletes an entry that it has committed, which no variant of Raft may do, even before a property is lost.
+    `lost_entry` is the committed entry that a server lacks or has replaced, if the finding is about one.
     """
 
     property: str
@@ -26,6 +27,7 @@ class Finding(NamedTuple):
     advice: str = ""
     lacks_a_line: bool = False
     undoes_a_commit: bool = False
+    lost_entry: Entry | None = None
 
     def is_departure(self) -> bool:
         """Return whether only a rule is broken, which a variant of Raft need not have."""
@@ -78,10 +80,11 @@ class Facts:
         is_lost: bool = False,
         advice: str = "",
         undoes_a_commit: bool = False,
+        lost_entry: Entry | None = None,
     ) -> None:
         """Note a finding. `earlier` is None if the later state is wrong by itself."""
         finding = Finding(property, sentence, earlier or later, later, rules, is_lost, self.number, advice)
-        self.found.append(finding._replace(undoes_a_commit=undoes_a_commit))
+        self.found.append(finding._replace(undoes_a_commit=undoes_a_commit, lost_entry=lost_entry))
 
     def doubt(self, explains: Callable[[ServerState | None], bool | None]) -> None:
         """Withdraw the last finding until `explains` decides. In exact order it stands."""

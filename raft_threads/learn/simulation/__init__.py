@@ -2,4 +2,5 @@
 
 It may import the folders of `learn` up to `clusters`. Read `cluster.py` first, then
 `scheduler.py`; `run.py` plays one seed, with faults at random times (`chaos.py`) or at events (`aimed.py`).
+`recovery.py` checks what comes after the faults, and `random_faults.py` lets a scenario have them, too.
 """

@@ -6,6 +6,7 @@ import traceback
 from bdb import BdbQuit
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 from itertools import takewhile
 from pathlib import Path
 from typing import Any
@@ -15,37 +16,23 @@ from raft_threads.cli.hints import hint
 from raft_threads.learn.checks.properties import STATEMENTS, InvariantViolation
 from raft_threads.learn.simulation.aimed import AIMED, AIMED_SECONDS, Rounds, draw_aimed_profile, draw_state_machine
 from raft_threads.learn.simulation.chaos import Chaos, profile_named
-from raft_threads.learn.simulation.client import client_of
-from raft_threads.learn.simulation.client_history import NotLinearizable, describe_origin
+from raft_threads.learn.simulation.client_history import NotLinearizable, RejectedButExecuted
 from raft_threads.learn.simulation.cluster import SimulatedCluster
-from raft_threads.learn.simulation.reports import DEEPEST, describe_busy_threads, describe_place, is_idle
+from raft_threads.learn.simulation.lost_entry import LostEntry
+from raft_threads.learn.simulation.recovery import NoProgress, check_recovery
+from raft_threads.learn.simulation.reports import DEEPEST, describe_place, describe_threads
 from raft_threads.learn.simulation.run_quietly import unlogged
-from raft_threads.learn.simulation.scheduler import SECOND
 from raft_threads.learn.simulation.stream import ONLY_A_DEPARTURE, is_departure
+from raft_threads.learn.simulation.stuck_leaders import StuckLeaders
 from raft_threads.learn.simulation.workload import Workload
 from raft_threads.server.events.trace import TraceWriter, Writable
-from raft_threads.server.network.client_messages import NoResult
 from raft_threads.server.safeguards.impossible_messages import SafetyViolation
 
-# How soon after the last fault a new command must be applied everywhere, in virtual seconds.
-RECOVERY = 20.0
-# The mean time between a client's operations after the last fault, in virtual seconds.
-PAUSE_AFTERWARDS = 0.1
-# How long all clients are silent at the end, in virtual seconds.
-QUIET = 1.5
 TRY_PROPERTIES_ONLY = f"{ONLY_A_DEPARTURE} add --properties-only."
 ALL = "all"
 # The profiles that the seeds of `all` get in turn. An aimed seed costs a third of the others, and its rarest findings
 # need the most seeds. tests/helpers/course_projects.py measures what these shares find, and what they cost.
 TURNS_OF_ALL = ("aimed", "hostile", "aimed", "mixed", "aimed")
-
-
-class NoProgress(Exception):
-    """No command is committed, although the faults are over, and a majority is up and connected (§5.4.3, §5.6)."""
-
-    def __init__(self, report: str, is_departure: bool = False) -> None:
-        super().__init__(report)
-        self.is_departure = is_departure
 
 
 @dataclass(frozen=True)
@@ -96,111 +83,75 @@ class Result:
     is_departure: bool = False
 
 
+class Simulation:
+    """The cluster of a plan. Observers and checks don't change a run, so a report can replay it with other ones."""
+
+    def __init__(self, plan: Plan, trace: Writable | None = None) -> None:
+        self.plan = plan
+        self._dice = dice = random.Random(f"{plan.seed} profile")
+        self.profile = profile = (
+            draw_aimed_profile(dice) if plan.profile == AIMED else profile_named(plan.profile, dice)
+        )
+        bootstrap = [f"n{number}" for number in range(1, plan.servers + 1)]
+        names = [f"n{number}" for number in range(1, plan.servers + profile.spare_servers + 1)]
+        self.cluster = cluster = SimulatedCluster(
+            names,
+            bootstrap=bootstrap,
+            options=profile.options,
+            max_sessions=profile.max_sessions,
+            seed=plan.seed,
+            timing=profile.timing,
+            tendencies=profile.tendencies,
+            trace=TraceWriter(trace, names, plan.facts()) if trace is not None else None,
+            remember=False,
+            properties_only=plan.properties_only,
+        )
+        cluster.scheduler.describe = partial(describe_threads, cluster.scheduler, with_main=False)
+        self.stuck_leaders = StuckLeaders(cluster)
+        cluster.stream.observers.append(self.stuck_leaders)
+        self.operations = 0
+        self._chaos = Chaos(cluster, profile, dice)
+        self._chaos.skew_clocks()
+        if plan.profile == AIMED:
+            cluster.new_state_machine = draw_state_machine(cluster, dice)
+
+    def play(self) -> Exception | None:
+        """Run the faults and the clients, and check everything. Return the failure, if there is one."""
+        plan, cluster = self.plan, self.cluster
+        try:
+            with unlogged(), cluster:
+                workload = Workload(cluster, self.profile.clients, self.profile.pause, self._dice)
+                self._chaos.start(workload.kill_a_client)
+                if plan.profile == AIMED:
+                    Rounds(cluster, workload.history, self._dice).play(plan.seconds)
+                else:
+                    cluster.run_for(plan.seconds)
+                self._chaos.stop()
+                check_recovery(cluster, workload, plan.properties_only)
+            self.operations = len(workload.history.operations())
+            workload.history.check()
+        except BdbQuit:  # `q` at a breakpoint is no failure of the seed
+            raise
+        except Exception as failure:
+            return failure
+        return None
+
+
 def run(plan: Plan, trace: Writable | None = None) -> Result:
     """Run `plan` and check everything. Write all events to `trace`."""
     began = time.perf_counter()
-    dice = random.Random(f"{plan.seed} profile")
-    profile = draw_aimed_profile(dice) if plan.profile == AIMED else profile_named(plan.profile, dice)
-    bootstrap = [f"n{number}" for number in range(1, plan.servers + 1)]
-    names = [f"n{number}" for number in range(1, plan.servers + profile.spare_servers + 1)]
-    cluster = SimulatedCluster(
-        names,
-        bootstrap=bootstrap,
-        options=profile.options,
-        max_sessions=profile.max_sessions,
-        seed=plan.seed,
-        timing=profile.timing,
-        tendencies=profile.tendencies,
-        trace=TraceWriter(trace, names, plan.facts()) if trace is not None else None,
-        remember=False,
-        properties_only=plan.properties_only,
-    )
-    result = Result(plan, profile.describe(), profile.tendencies.name)
-    chaos = Chaos(cluster, profile, dice)
-    chaos.skew_clocks()
-    if plan.profile == AIMED:
-        cluster.new_state_machine = draw_state_machine(cluster, dice)
-    try:
-        with unlogged(), cluster:
-            workload = Workload(cluster, profile.clients, profile.pause, dice)
-            chaos.start(workload.kill_a_client)
-            if plan.profile == AIMED:
-                Rounds(cluster, workload.history, dice).play(plan.seconds)
-            else:
-                cluster.run_for(plan.seconds)
-            chaos.stop()
-            check_recovery(cluster, workload, plan.properties_only)
-        result.operations = len(workload.history.operations())
-        workload.history.check()
-    except BdbQuit:  # `q` at a breakpoint is no failure of the seed
-        raise
-    except Exception as failure:
+    simulation = Simulation(plan, trace)
+    cluster, profile, failure = simulation.cluster, simulation.profile, simulation.play()
+    result = Result(plan, profile.describe(), profile.tendencies.name, operations=simulation.operations)
+    if failure is not None:
         result.failure, result.is_departure = name_of(failure), is_departure(failure)
-        result.report = report(plan, cluster, failure)
+        result.report = report(simulation, failure)
     result.fingerprint = cluster.scheduler.fingerprint
     result.steps = cluster.scheduler.steps
     result.counts = dict(cluster.stream.counts)
     result.virtual_seconds = cluster.now
     result.real_seconds = time.perf_counter() - began
     return result
-
-
-def check_recovery(cluster: SimulatedCluster, workload: Workload, properties_only: bool) -> None:
-    """Raise unless the cluster works after the faults: with other clients, without them, and after a restart."""
-    workload.pause = max(workload.pause, PAUSE_AFTERWARDS)
-    check_progress(cluster)
-    workload.stopping = True
-    cluster.run_for(QUIET)
-    if not properties_only:
-        check_logs_are_saved_and_applied(cluster)
-    check_no_thread_is_forgotten(cluster)
-    check_progress(cluster)  # again, because other clients' commands may have pushed the first one through
-    check_read_after_restart(cluster)
-
-
-def check_progress(cluster: SimulatedCluster) -> None:
-    """Raise NoProgress unless a new command is soon applied by all servers, and a read is answered."""
-    try:
-        client = client_of(cluster, timeout=RECOVERY)
-        client.put("progress", "made")
-        cluster.wait_until_applied_everywhere(cluster.members())
-        client.get("progress")
-    except (NoResult, TimeoutError) as error:
-        raise NoProgress(describe_busy_threads(cluster.scheduler, str(error))) from error
-
-
-def check_read_after_restart(cluster: SimulatedCluster) -> None:
-    """Raise unless a new leader answers a read with what `check_progress` wrote, though no client writes again (§8)."""
-    cluster.restart_all(cluster.options)
-    problem = "after a restart of all servers, with no write since, a read"
-    try:
-        value = client_of(cluster, timeout=RECOVERY).get("progress")
-    except NoResult as error:
-        raise NoProgress(describe_busy_threads(cluster.scheduler, f"{problem} is not answered: {error}")) from error
-    if value != "made":
-        server = describe_origin(cluster.network.origins[cluster.scheduler.current.name])
-        raise NotLinearizable(f"{problem} returns {value!r}, although 'made' was written before; answered by {server}")
-
-
-def check_logs_are_saved_and_applied(cluster: SimulatedCluster) -> None:
-    """Raise NoProgress if the servers have unfinished work although all clients are silent."""
-    members = cluster.members()
-    for server in cluster.servers:
-        state = cluster.state(server)
-        is_done = state.last_applied == state.commit_index == state.log.last_index
-        if server in members and not (state.is_saved() and is_done):
-            problem = f"{server} has not saved and applied all of its log"
-            raise NoProgress(describe_busy_threads(cluster.scheduler, problem), is_departure=True)
-
-
-def check_no_thread_is_forgotten(cluster: SimulatedCluster) -> None:
-    """Raise NoProgress if a thread has long been waiting in the middle of its work, without a timeout."""
-    long_ago = cluster.scheduler.now_ns - SECOND
-    for task in cluster.scheduler.tasks:
-        if task.parked and not (task.wakes_by_itself or is_idle(task)) and task.parked_since_ns < long_ago:
-            raise NoProgress(
-                describe_busy_threads(cluster.scheduler, f"{task.name} waits for {task.why} and is not woken")
-            )
 
 
 def name_of(failure: Exception) -> str:
@@ -210,13 +161,14 @@ def name_of(failure: Exception) -> str:
     return failure.property if isinstance(failure, InvariantViolation) else type(failure).__name__
 
 
-def evidence_of(failure: Exception, cluster: SimulatedCluster) -> Sequence[str]:
+def evidence_of(failure: Exception, simulation: Simulation) -> Sequence[str]:
     """Return the two states that show `failure`, or else all states, after the lines of a server that raised it."""
     if isinstance(failure, InvariantViolation) and failure.evidence:
         return failure.evidence
-    if isinstance(failure, NotLinearizable):  # its text has the answers, and the states at the end don't explain them
+    if isinstance(failure, (NotLinearizable, RejectedButExecuted)):  # the states at the end don't explain an answer
         return ()
-    return [*_where_it_was_raised(failure), *cluster.stream.latest_states()]
+    leaders = simulation.stuck_leaders.lines() if isinstance(failure, NoProgress) else []
+    return [*_where_it_was_raised(failure), *leaders, *simulation.cluster.stream.latest_states()]
 
 
 def _where_it_was_raised(failure: Exception) -> list[str]:
@@ -228,22 +180,33 @@ def _where_it_was_raised(failure: Exception) -> list[str]:
     return [f"{'called from' if depth else 'raised at'} {place}" for depth, place in enumerate(places)]
 
 
-def report(plan: Plan, cluster: SimulatedCluster, failure: Exception) -> str:
+def report(simulation: Simulation, failure: Exception) -> str:
     """Return the report of a failure: time, thread, and the command that repeats the run."""
+    plan, cluster = simulation.plan, simulation.cluster
     task = cluster.scheduler.failed_task
     where = f" in {task.name}" if task is not None else ""
-    evidence = "".join(f"\n   {line}" for line in evidence_of(failure, cluster))
-    lines = [f"{failure}{evidence}", f"seed {plan.seed}, {cluster.now:.6f} s{where}", *first_departure(plan)]
+    evidence = "".join(f"\n   {line}" for line in evidence_of(failure, simulation))
+    causes = what_was_let_pass(plan, failure) if plan.properties_only else []
+    lines = [f"{failure}{evidence}", f"seed {plan.seed}, {cluster.now:.6f} s{where}", *causes]
     return "\n".join([*lines, f"replay: {plan.command()}"])
 
 
-def first_departure(plan: Plan) -> list[str]:
-    """Return lines on what `properties_only` has let pass before a failure. That often names its cause.
+def what_was_let_pass(plan: Plan, failure: Exception) -> list[str]:
+    """Return lines on what `properties_only` has let pass before a failure. That often names its cause."""
+    if not isinstance(failure, InvariantViolation) or failure.lost_entry is None:
+        return first_departure(plan)
+    replay = Simulation(plan)
+    entry = LostEntry(replay.cluster, *failure.lost_entry)
+    replay.cluster.stream.observers.append(entry)
+    replay.play()
+    return [*entry.first_commit, *(entry.last_departure or first_departure(plan))]
 
-    No check changes a run, so with all of them, the seed gives the same one until then.
-    """
-    strict = run(replace(plan, properties_only=False)) if plan.properties_only else None
-    if strict is None or not strict.is_departure:
+
+def first_departure(plan: Plan) -> list[str]:
+    """Return lines on where the run fails with all checks, if that is a departure."""
+    strict = Simulation(replace(plan, properties_only=False))
+    failure = strict.play()
+    if failure is None or not is_departure(failure):
         return []
-    heading = f"The run first departed from Figure 2 at {strict.virtual_seconds:.6f} s. That may be your deliberate"
-    return [f"{heading} change, or the cause:", f"   {strict.report.splitlines()[0]}"]
+    heading = f"The run first departed from Figure 2 at {strict.cluster.now:.6f} s. That may be your deliberate"
+    return [f"{heading} change, or the cause:", f"   {str(failure).splitlines()[0]}"]

@@ -37,7 +37,7 @@ def first_failure(seeds=200, servers=5):
 @pytest.mark.parametrize("name", WRONG)
 def test_each_mistake_fails_within_200_seeds(name, tmp_path):
     make_copy(name, tmp_path)
-    assert any(failures_of(tmp_path, range(first, first + 10))[0] for first in range(0, 200, 10))
+    assert failures_of(tmp_path, range(200), exit_first=True)[0]
 
 
 @pytest.mark.soak
@@ -171,7 +171,7 @@ def test_a_commit_index_beyond_the_log_is_reported_with_the_thread_that_never_re
 def test_the_clients_of_other_profiles_are_named_as_on_the_network():
     wrong = Edit("state_machine.KeyValueStore.query", "self.items.get(", "{}.get(")
     with wrong.in_place(), pytest.MonkeyPatch.context() as patch:
-        patch.setattr("raft_threads.learn.simulation.run.check_read_after_restart", lambda cluster: None)
+        patch.setattr("raft_threads.learn.simulation.recovery.check_read_after_restart", lambda cluster: None)
         report = run(Plan(0, 3, 1, "hostile")).report
     assert re.search(r"^  client-\d+ got the last answer from n\d \(", report, re.MULTILINE), report
 

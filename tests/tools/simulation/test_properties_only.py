@@ -10,7 +10,8 @@ from pages import ROOT, Page
 from raft_threads.learn.checks.properties import InvariantViolation
 from raft_threads.learn.simulation import answers
 from raft_threads.learn.simulation.cluster import SimulatedCluster
-from raft_threads.learn.simulation.run import NotLinearizable, Plan, check_read_after_restart, run
+from raft_threads.learn.simulation.recovery import check_read_after_restart
+from raft_threads.learn.simulation.run import NotLinearizable, Plan, run
 from raft_threads.log import LogEntry
 from raft_threads.server.safeguards.impossible_messages import SafetyViolation
 from raft_threads.server.storage.interface import StorageError
@@ -55,7 +56,7 @@ def test_the_unsafe_variant_of_the_page_violates_leader_completeness_in_both(say
     with flexible_quorums(elect=3):
         explored = say(commands_of_the_page()[0])
         assert explored.code == 1 and "Leader Completeness is violated." in explored.out
-        assert commands_of_the_page()[1].endswith("--properties-only --servers 5 --profile aimed --seeds 0:200")
+        assert commands_of_the_page()[1].endswith("--properties-only --servers 5 --profile aimed --seeds 0:200 -x")
         failed = first_failure(servers=5, seconds=1.5, profile="aimed", properties_only=True)
         replayed = say("simulate" + failed.plan.command().rpartition(" simulate")[2])
     assert replayed.code == 1 and "failed: Leader Completeness" in replayed.out
@@ -78,14 +79,14 @@ def test_a_violated_property_is_not_called_a_departure(say):
 
 
 @pytest.mark.timeout(600)
-def test_a_seed_that_fails_with_the_option_also_names_its_first_departure():
-    early = Edit("server.handlers.RequestHandlers._answer", "self._disk.save()  # updated", "pass  # updated")
-    with early.in_place():
-        failed = first_failure(properties_only=True)
+def test_a_seed_that_fails_with_the_option_but_loses_no_entry_also_names_its_first_departure():
+    with WRONG["a denied vote is counted"].in_place():
+        results = (run(Plan(seed, 3, 3, "hostile", properties_only=True)) for seed in range(100))
+        failed = next(result for result in results if result.failure == "Election Safety")
         strict = run(Plan(failed.plan.seed, 3, 3, "hostile"))
     heading, departure = failed.report.splitlines()[-3:-1]
     assert f"departed from Figure 2 at {strict.virtual_seconds:.6f} s. That may be your deliberate change" in heading
-    assert departure.strip() == strict.report.splitlines()[0] and strict.failure == "Persistence"
+    assert departure.strip() == strict.report.splitlines()[0] and strict.is_departure
 
 
 def test_a_failure_without_an_earlier_departure_names_none():

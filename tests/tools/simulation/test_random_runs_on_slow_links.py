@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from raft_threads.learn.simulation import chaos, run, workload
+from raft_threads.learn.simulation import chaos, recovery, run, workload
 from raft_threads.learn.simulation.disk import DiskBehaviour
 from raft_threads.learn.simulation.policies import MILLISECOND
 from raft_threads.timing import Timing
@@ -29,7 +29,7 @@ def slow_profile(name, dice):
 
 def slow_run(seed):
     """Return the result of a seed."""
-    times = {run: "RECOVERY QUIET PAUSE_AFTERWARDS", chaos: "AFTERMATH OPERATORS_PATIENCE", workload: "PATIENCE"}
+    times = {recovery: "RECOVERY QUIET PAUSE_AFTERWARDS", chaos: "AFTERMATH OPERATORS_PATIENCE", workload: "PATIENCE"}
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(run, "profile_named", slow_profile)
         for module, names in times.items():
