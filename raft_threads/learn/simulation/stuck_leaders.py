@@ -7,6 +7,7 @@ the end of the seed, and the time limit for progress.
 import math
 from dataclasses import dataclass
 
+from raft_threads.learn.checks.server_state import indexes_of
 from raft_threads.learn.simulation.recovery import NoProgress
 from raft_threads.learn.simulation.world import World
 from raft_threads.messages import AppendEntries, AppendEntriesReply
@@ -17,11 +18,6 @@ from raft_threads.state import Role, State
 
 # So many rejections in a row get a leader nowhere. Late replies, or many requests in flight, explain only a few.
 MOST_FUTILE_REJECTIONS = 500
-
-
-def indexes_of(leader: State) -> str:
-    """Return what a leader believes of its followers."""
-    return f"{leader.id} has next_index {leader.next_index} and match_index {leader.match_index}"
 
 
 @dataclass
