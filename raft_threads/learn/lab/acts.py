@@ -214,6 +214,10 @@ def join_again(run: Run, server: str, leader: str) -> None:
         raise BadQuestion(f"{server} was removed, and its term may depose the leader; add a new server instead")
     if server == leader or (server in run.moments.known and run.moments.standings.of(server) == MEMBER):
         raise BadQuestion(f"{server} is already in the cluster")
+    terms = {name: run.moments.known.get(name, {}).get("term", 0) for name in present(run)}
+    if terms[server] > max(terms[member] for member in _servers_that_are(run, MEMBER)):
+        deposes = f"{server} is in term {terms[server]}, so its reply would depose the leader (§5.1)"
+        raise BadQuestion(f"{deposes}; stop it, and add a new server")
     place_beside_its_leader(run.cluster, run.moments, server, leader)
     _ask_to_add(run, server, leader)
 

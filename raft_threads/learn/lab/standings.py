@@ -120,6 +120,11 @@ class FutileElections:
                 | events.BecameCandidate()
                 | events.PreVoteBegan()
                 | events.RequestVoteDisregarded()
+                # Two such servers hear from no leader, so they answer each other.
+                | events.VoteGranted()
+                | events.VoteDenied()
+                | events.VoteReceived()
+                | events.SteppedDown(was=Role.CANDIDATE)
             ):
                 return words._replace(size=0)
         return words

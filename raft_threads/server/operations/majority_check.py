@@ -9,10 +9,9 @@ from collections.abc import Callable
 from raft_threads import membership, reads
 from raft_threads.configuration import Configuration, Member, Members
 from raft_threads.messages import AppendEntries
+from raft_threads.server.catch_up import Unchanged
 from raft_threads.server.heartbeat_thread import bare_heartbeat
 from raft_threads.server.monitor import Monitor
-from raft_threads.server.network.client_messages import NotExecuted
-from raft_threads.server.operations.member_lists import unchanged
 from raft_threads.state import Role, State
 
 # For how many seconds a server may be silent before it counts as down, unless the network or a disk is slow.
@@ -85,7 +84,7 @@ class MajorityCheck:
             if self._found[member] is None and member.id in self._fallback:
                 self._found[member] = self._probe(Member(member.id, self._fallback[member.id]), heartbeat, timeout)
 
-    def objection(self, have_caught_up: bool) -> NotExecuted | None:
+    def objection(self, have_caught_up: bool) -> Unchanged | None:
         """Return why the change must not be appended, if it must not. Call this with the lock held.
 
         Until the new servers `have_caught_up`, they count as running: the change will wait for them.
@@ -127,12 +126,12 @@ class MajorityCheck:
         others = [member for member in self._new.members if member.id != self._state.id]
         return [member for member in others if member.address not in ("", present.get(member.id, member.address))]
 
-    def _why_no_majority(self, lacking: Configuration, running: set[str]) -> NotExecuted:
+    def _why_no_majority(self, lacking: Configuration, running: set[str]) -> Unchanged:
         new_address = dict(self._moved())
         down = [server for server in lacking.servers if server not in running]
         suspects = {*new_address, *self._monitor.contacts.unreachable(), *self._monitor.contacts.with_lost_entries()}
         if self._monitor.now() >= self._deadline and suspects.isdisjoint(down):
-            return unchanged(f"the request timed out before {', '.join(down)} answered")
+            return Unchanged(f"the request timed out before {', '.join(down)} answered")
         silent = [f"{server} at {new_address[server]}" if server in new_address else server for server in down]
         advice = f"first start or remove {', '.join(down)}"
         if new_address.keys() & down:
@@ -140,7 +139,7 @@ class MajorityCheck:
         reason = (
             f"with no answer from {', '.join(silent)}, no majority of {', '.join(lacking.servers)} would be running"
         )
-        return unchanged(reason, advice)
+        return Unchanged(reason, advice)
 
 
 def _heartbeat_for(state: State, peer: str) -> AppendEntries:

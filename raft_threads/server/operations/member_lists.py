@@ -12,11 +12,6 @@ from raft_threads.server.network.client_messages import Change, ChangeMembers, N
 CHANGE_UNDER_WAY = "another membership change is in progress; wait until it is complete"
 
 
-def unchanged(reason: str, advice: str = "") -> NotExecuted:
-    """Return the error for a change that is in no log."""
-    return NotExecuted(f"the cluster has not changed: {reason}", advice)
-
-
 def new_members(request: ChangeMembers, configuration: Configuration) -> Members:
     """Return the servers that the cluster will have after `request`. It has those of `configuration` now."""
     if configuration.is_joint:

@@ -196,6 +196,22 @@ def test_a_removed_follower_is_marked_and_explained_once(page: Browser, url: str
     assert not [event for event in events[1:] if EXPLANATION in event or "ignore" in event]
 
 
+def test_two_removed_followers_that_answer_each_other_leave_the_clusters_events_visible(page, url) -> None:
+    begin(page, url, 9_000_000, REMOVE_N4, [1_000_000, "remove", "n5", "n2"], [3_000_000, "put", "x", "1", "n2"])
+    page.press(",")
+    assert listed_events(page)[:2] == ["n1 and n3 learn that entry 6 is committed", "The client gets its answer: x=1"]
+
+
+def test_a_crashed_server_can_be_removed(page: Browser, url: str) -> None:
+    begin(page, url, 401_000, [400_000, "crash", "n4"])
+    page.press("4")
+    click(page, "[data-menu=server]")
+    assert "snapshot" not in text_of(page, ".menu") and "leader" not in text_of(page, ".menu")
+    click(page, ".menu [data-do=remove]")
+    let_time_pass(page, 400_000)
+    assert labels(page)["n4"] == "removed, crashed" and header(page) == "4 members"
+
+
 def test_the_page_says_why_the_others_ignore_a_removed_server_and_offers_to_stop_it(page: Browser, url: str) -> None:
     begin(page, url, 1_000_000, REMOVE_N4)
     says(page, f"n4 {EXPLANATION}")
@@ -261,6 +277,8 @@ def test_a_server_that_an_old_leader_may_still_add_is_not_stopped_for_good() -> 
         run.act("heal")
         run.go_to(2_000_000)
         assert sum("know that it was not added" in moment.get("what", "") for moment in run.moments.told) == 1
+        with pytest.raises(BadQuestion, match=r"n6 is in term \d+, so its reply would depose the leader.*stop it"):
+            run.act("join-again", "n6", *run.moments.leaders())
         run.act("stop", "n6")
         assert "n6" not in run.cluster.running
 
@@ -283,6 +301,22 @@ def test_during_a_change_no_word_or_box_covers_another_or_a_band(page: Browser, 
 def test_the_clients_line_names_the_server(page: Browser, url: str) -> None:
     begin(page, url, 1_200_000, REMOVE_N4, [800_000, "add", "n2"])
     assert page.ask("document.querySelector('.clients').textContent") == "clientremove n4 → okadd n6 → ok"
+
+
+@pytest.mark.parametrize(
+    "acts, line",
+    [
+        ([REMOVE_N4, [435_000, "crash", "n2"]], "remove n4"),
+        ([[400_000, "join", "n2"], [405_000, "crash", "n6"]], "add n6"),
+    ],
+    ids=["the leader crashes", "the leader gives up after the client"],
+)
+def test_the_clients_line_says_that_it_has_given_up(
+    page: Browser, url: str, acts: list[list[object]], line: str
+) -> None:
+    begin(page, url, 3_500_000, *acts)
+    assert page.ask("document.querySelector('.clients').textContent") == f"client{line} → no answer"
+    assert not [event for event in listed_events(page) if "the cluster has not changed" in event]
 
 
 def test_the_operators_line_names_the_servers_that_a_new_list_adds_and_removes(page: Browser, url: str) -> None:

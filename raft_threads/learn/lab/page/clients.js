@@ -42,18 +42,27 @@ function words(forms, { kind, fields }, about) {
   }
 }
 
+// A reader's client is about to send a request, or is done. Then it no longer hears an answer that is still to come.
+export function followClient(state, moment) {
+  const { client, done, t } = moment;
+  state.clients.set(client, moment);
+  state.asking = done ? undefined : client;
+  const isOpen = ({ number, answer }) => done && number === client && !(answer?.arrives <= t);
+  state.asked = state.asked.map((asked) => (isOpen(asked) ? { ...asked, isGivenUp: true, answer: { says: "no answer", arrives: t } } : asked));
+}
+
 // Note a message of a client, or for one. Return what stands on it; nothing if it is between servers.
 export function hear(state, { flight, ends: [from, to], at, left, lost, answers, ...message }) {
   const arrives = left || lost ? Infinity : at;
   if (!state.servers[from]) {
     const says = words(QUESTIONS, message, state.servers[to]?.members ?? []);
-    if (!state.asked.some((asked) => asked.flight === flight)) state.asked = [...state.asked.slice(1 - KEPT), { flight, client: from, server: to, says, arrives }];
+    if (!state.asked.some((asked) => asked.flight === flight)) state.asked = [...state.asked.slice(1 - KEPT), { flight, client: from, number: state.asking, server: to, says, arrives }];
     return says;
   }
   if (state.servers[to]) return undefined;
   const index = state.asked.findIndex((asked) => asked.flight === answers || asked.answer?.flight === flight);
   const says = words(ANSWERS, message, state.asked[index]?.says ?? "");
-  if (index >= 0) state.asked = state.asked.with(index, { ...state.asked[index], answer: { flight, says, arrives } });
+  if (index >= 0 && !state.asked[index].isGivenUp) state.asked = state.asked.with(index, { ...state.asked[index], answer: { flight, says, arrives } });
   return says;
 }
 

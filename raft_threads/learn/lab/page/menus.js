@@ -23,9 +23,11 @@ function ruleItem({ catalogue, begin, leaveOut }, id) {
   return item(says, () => leaveOut(id), how, id);
 }
 
+const runs = (name, { servers }) => servers[name].role !== "down";
+
 function membershipItems(name, state) {
   const standing = state.standings[name];
-  if (!standing) return [act("transfer", `Make ${name} the leader`), act("remove", `Remove ${name} from the cluster`)];
+  if (!standing) return [runs(name, state) && act("transfer", `Make ${name} the leader`), act("remove", `Remove ${name} from the cluster`)];
   return [standing !== "removed" && act("add-again", `Try again to add ${name}`), isOutside(state, name) && act("stop", `Stop ${name}`)];
 }
 
@@ -41,7 +43,7 @@ const MENUS = {
     act("get", "Read x through the leader"),
   ],
   server: ({ player, chosen: [name] }) => [
-    act("snapshot", `Have ${name} take a snapshot`),
+    runs(name, player.story.state) && act("snapshot", `Have ${name} take a snapshot`),
     membershipItems(name, player.story.state),
     html("hr"),
     player.story.state.names.map((other) => other !== name && item(`Disconnect it from ${other}`, () => player.act("cut", [name, other], [other, name]))),
