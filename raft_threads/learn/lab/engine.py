@@ -1,6 +1,7 @@
 """Answers the page: plays its run up to the moment that it asks for. Works in the main thread, where pdb is."""
 
 import builtins
+import gc
 import queue
 import sys
 import time
@@ -130,6 +131,9 @@ class Engine:
             if present.is_over or not anew:  # a figure would only play to the same end again
                 return present
         self.close()
+        # The collector is off during a run, and seldom looks at old objects. The story `snapshot` leaves 200 MB.
+        del present
+        gc.collect()
         self._run = Run(settings)
         return self._run
 

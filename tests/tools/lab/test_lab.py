@@ -7,6 +7,7 @@ import random
 import re
 import socket
 import subprocess
+import weakref
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, suppress
@@ -718,3 +719,10 @@ def test_each_button_that_the_manual_names_has_that_name() -> None:
     page = (ROOT / "raft_threads/learn/lab/page/index.html").read_text(encoding="utf-8")
     named = set(re.findall(r'"([A-Z][^"]*)"', manual))
     assert named and named <= set(re.findall(r"<button[^>]*>([^<]+)", page))
+
+
+def test_a_new_run_frees_the_memory_of_the_one_before(engine: Engine) -> None:
+    play(engine, 300_000, seed=1)
+    before = weakref.ref(engine._run.cluster)
+    play(engine, 1_000, seed=2)
+    assert before() is None

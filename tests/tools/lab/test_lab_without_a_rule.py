@@ -1,5 +1,6 @@
 """Without a rule, the lab still speaks to a student: it says what it saw, and gives no advice for real servers."""
 
+import gc
 import re
 from contextlib import closing
 
@@ -78,6 +79,7 @@ def test_a_story_ends_although_its_client_never_gets_an_answer():
 def test_each_story_ends_without_any_rule(name):
     for rule in RULES:
         assert len(played(play=name, without=rule)) < 100_000, rule
+        gc.collect()  # as the engine does
 
 
 TWO_WRITES = [[301_000, "put", "x", "1", "n3"], [311_000, "put", "x", "2", "n2"], [321_000, "timeout", "n3"]]
