@@ -10,6 +10,7 @@ from typing import NamedTuple
 from raft_threads import __version__
 from raft_threads.cli.commands import HEADINGS, LEARNING, SERVING, Command
 from raft_threads.cli.hints import PROJECT, for_this_place, is_project
+from raft_threads.cli.load_errors import why_it_does_not_load
 from raft_threads.server.system.runtime import LeftTheDebugger, NoThreadLeft
 from raft_threads.server.system.streams import printable, run_and_flush
 
@@ -86,7 +87,14 @@ def run(argv: list[str], program: Program) -> int:
     command = _command_in(argv, program)
     if command not in SERVING.values():  # what clients print is their data, and stays as it is
         allow_all_letters()
-    return overview(argv, program) if command is None else int(command.load()(argv[1:]))
+    if command is None:
+        return overview(argv, program)
+    try:
+        function = command.load()
+    except (SyntaxError, ImportError, NameError, AttributeError) as error:
+        print(f"{program.name}: {why_it_does_not_load(error)}", file=sys.stderr)
+        return 2
+    return int(function(argv[1:]))
 
 
 def _command_in(argv: list[str], program: Program) -> Command | None:

@@ -135,10 +135,11 @@ class Judge:
             text = f"{now.server} voted for {vote} in term {term}, but has forgotten that vote after a restart"
             self.facts.wrong(PERSISTENCE, text, before, now, "F2.State.2")
         own = self.commitment.counted.pop(now.server, log)
+        promise = "told others that it stores"
         if own.index > log.index and before.log is not None and before.log.has(own):
-            log = own  # it has counted its own disk for a majority (Diss. §10.2.1)
+            log, promise = own, "counted itself as storing"  # for a majority (Diss. §10.2.1)
         if not now.log.has(log) and not self._is_replaced_by_snapshot(log, now):
-            text = f"{now.server} has told others that it stores entry {log.index} of term {log.term}, "
+            text = f"{now.server} has {promise} entry {log.index} of term {log.term}, "
             self.facts.wrong(PERSISTENCE, f"{text}but restarts without it", before, now, "F2.State.3")
 
     def _is_replaced_by_snapshot(self, log: Entry, now: ServerState) -> bool:

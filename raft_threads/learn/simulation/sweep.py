@@ -1,5 +1,6 @@
 """Runs many seeds on several cores, and prints progress, failures and a summary."""
 
+import sys
 import time
 from collections import Counter
 from collections.abc import Sequence
@@ -67,15 +68,23 @@ def sweep(plans: Sequence[Plan], jobs: int, exit_first: bool = False) -> Summary
     began = time.monotonic()
     summary = Summary()
     progress = Progress(len(plans), "seeds")
-    with closing(results_of(run, plans, jobs)) as results:
-        for plan, result in results:
-            summary.add(result)
-            if result.failure is not None:
-                progress.end_line()
-                print(f"seed {plan.seed} failed: {result.failure}\n{indent(result.report, '  ')}", flush=True)
-                if exit_first:
-                    break
-            progress.advance(1, f"{len(summary.failures)} failed")
+    ended = 0
+    try:
+        with closing(results_of(run, plans, jobs)) as results:
+            for ended, (plan, result) in enumerate(results, 1):
+                summary.add(result)
+                if result.failure is not None:
+                    progress.end_line()
+                    print(f"seed {plan.seed} failed: {result.failure}\n{indent(result.report, '  ')}", flush=True)
+                    if exit_first:
+                        break
+                progress.advance(1, f"{len(summary.failures)} failed")
+    except KeyboardInterrupt:
+        progress.end_line()
+        for plan in plans[ended : ended + 1]:
+            advice = "If it hangs, run it alone, where Ctrl-C shows the line"
+            print(f"Seed {plan.seed} has not ended. {advice}:\n  {plan.command()}", file=sys.stderr)
+        raise
     progress.end_line()
     print("\n".join(summary.lines(time.monotonic() - began)))
     return summary

@@ -88,7 +88,7 @@ def test_a_leader_that_counts_its_copy_before_it_is_on_disk_is_found_and_the_rep
         report = first_failure().report
     commit = r"first committed by (n\d), at \S+ s. It was then on disk at n\d and n\d, and only in memory at \1\."
     assert re.search(commit, report), report
-    assert re.search(r"concerns this entry, at \S+ s:\n   Persistence: n\d has told others that it stores", report)
+    assert re.search(r"concerns this entry, at \S+ s:\n   Persistence: n\d has counted itself as storing", report)
 
 
 @pytest.mark.soak

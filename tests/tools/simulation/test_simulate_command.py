@@ -1,6 +1,7 @@
 """`python -m raft_threads simulate` as people and scripts see it: output, exit codes, the same bytes each time."""
 
 import re
+import signal
 import subprocess
 import sys
 from collections.abc import Sequence
@@ -12,7 +13,8 @@ import pytest
 from commands_in_process import Say, build_parser
 from edited_copies import edited_copy, run_in
 from processes import ROOT, command_line, environment
-from systems import RUN_DEMO
+from systems import RUN_DEMO, needs_signals
+from terminals import Terminal
 
 from raft_threads.__main__ import main
 from raft_threads.learn.diagrams.space_time import draw_up
@@ -152,3 +154,30 @@ def test_so_does_one_in_a_module_beside_a_one_file_server(tmp_path: Path) -> Non
 def test_a_sweep_uses_all_cores_by_default(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("os.process_cpu_count", lambda: 7)
     assert build_parser().parse_args("simulate --seeds 0:2".split()).jobs == 7
+
+
+@needs_signals
+def test_ctrl_c_names_the_seed_that_has_not_ended_and_how_to_see_where_it_loops(tmp_path: Path) -> None:
+    loop = "    print('looping')\n    while True: pass\n    state.current_term += 1"
+    edited_copy(tmp_path, "election.py", "    state.current_term += 1", loop)
+    with Terminal([sys.executable, "run_demo.py", *"simulate --seeds 3:9 --jobs 2".split()], tmp_path) as terminal:
+        terminal.read_until("looping")
+        terminal.send(signal.SIGINT)
+        assert "Seed 3 has not ended" in terminal.read_until("simulate --seed 3")
+        assert terminal.end() == 130
+
+
+def test_what_a_rule_prints_in_another_process_reaches_a_pipe(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delenv("PYTHONUNBUFFERED", raising=False)
+    edited_copy(tmp_path, "election.py", "    state.current_term += 1", "    print('mine'); 1 / 0")
+    assert "mine" in run_in(tmp_path, "simulate --seeds 0:99 -x --jobs 2").stdout.splitlines()
+
+
+@pytest.mark.parametrize(
+    "line, says",
+    [("from raft_threads.log import Typo", "log.py has no `Typo`"), ("if", r"election.py, line \d+: Syntax")],
+)
+def test_a_rule_that_python_cannot_load_is_one_line_and_no_verdict(tmp_path: Path, line: str, says: str) -> None:
+    edited_copy(tmp_path, "election.py", "def begin_election(", f"{line}\ndef begin_election(")
+    ended = run_in(tmp_path, "simulate --seeds 0:2")
+    assert ended.returncode == 2 and re.fullmatch(f".*{says}.*\n", ended.stderr), ended.stderr
