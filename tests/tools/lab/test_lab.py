@@ -7,7 +7,6 @@ import random
 import re
 import socket
 import subprocess
-import weakref
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, suppress
@@ -16,7 +15,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from processes import ROOT, wait_until
+from processes import ROOT, run_code, wait_until
 
 from raft_threads.learn.checks.figure_3 import FigureThree
 from raft_threads.learn.figures import FIGURES
@@ -721,8 +720,14 @@ def test_each_button_that_the_manual_names_has_that_name() -> None:
     assert named and named <= set(re.findall(r"<button[^>]*>([^<]+)", page))
 
 
-def test_a_new_run_frees_the_memory_of_the_one_before(engine: Engine) -> None:
-    play(engine, 300_000, seed=1)
-    before = weakref.ref(engine._run.cluster)
-    play(engine, 1_000, seed=2)
-    assert before() is None
+def test_a_new_run_frees_the_memory_of_the_one_before() -> None:
+    """In another process, because `files_and_locks` remembers all locks, and so their clusters."""
+    code = """import weakref
+from raft_threads.learn.lab.engine import Engine
+engine = Engine()
+engine.answer({"seed": 1}, [], 300_000, 0)
+before = weakref.ref(engine._run.cluster)
+engine.answer({"seed": 2}, [], 1_000, 0)
+print(before())
+engine.close()"""
+    assert run_code(code).stdout == "None\n"
