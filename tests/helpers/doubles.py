@@ -213,6 +213,8 @@ def votes_only(peer: str, request: Request) -> Reply:
 class RecordingMachine:
     """A state machine that answers with how many commands it has applied; its gate can hold it."""
 
+    snapshots_are_tested = True
+
     def __init__(self) -> None:
         self.gate = Gate()
         self.applied: list[bytes] = []

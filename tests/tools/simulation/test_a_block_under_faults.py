@@ -35,6 +35,8 @@ class Tickets:
 
 
 class Forgetful(Tickets):
+    snapshots_are_tested = True  # or the server itself would notice that nothing is left
+
     def restore(self, records):
         super().restore(records)
         self.last = 0

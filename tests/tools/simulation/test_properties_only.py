@@ -245,6 +245,8 @@ def test_not_executed_is_certain_once_an_earlier_index_is_committed_in_a_later_t
 
 
 class Forgetful(KeyValueStore):
+    snapshots_are_tested = True  # or the server itself would notice that nothing is left
+
     def restore(self, records):
         super().restore(list(records)[1:])
 
