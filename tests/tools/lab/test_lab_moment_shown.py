@@ -168,6 +168,33 @@ def test_after_a_rewind_no_button_offers_a_server_that_is_not_added_yet(page: Br
     assert "n4" not in text_of(page, ".controls") and not text_of(page, ".server-acts") and not text_of(page, ".menu")
 
 
+def test_the_menu_of_a_server_closes_when_the_reader_chooses_another(page: Browser, url: str) -> None:
+    """Or else "Remove n1 from the cluster" would remove n2."""
+    pause_at(page, url, 500_000, [])
+    page.press("1")
+    click(page, "[data-menu=server]")
+    page.press("+")
+    assert "Remove n1" in text_of(page, ".menu")
+    page.press("2")
+    assert not text_of(page, ".menu")
+
+
+@pytest.mark.parametrize(
+    "before",
+    [
+        "document.body.dispatchEvent(new KeyboardEvent('keydown', { key: 'Escape', bubbles: true }))",
+        "['[data-menu=puzzles]', '.menu button'].forEach((each) => document.querySelector(each).click())",
+    ],
+    ids=["Esc", "another run"],
+)
+def test_no_menu_opens_for_a_server_that_is_no_longer_chosen(page: Browser, url: str, before: str) -> None:
+    """Its button stays on screen until the next frame."""
+    pause_at(page, url, 500_000, [])
+    page.press("1")
+    page.ask(f"{before}, document.querySelector('[data-menu=server]').click()")
+    assert not page.complaints() and not text_of(page, ".menu")
+
+
 # Labels and notices
 
 

@@ -76,14 +76,26 @@ export class Menu {
     return !!this.button;
   }
 
+  // What the items of a server's menu count on. They act on the server that is chosen when they are clicked.
+  get subject() {
+    const { names, standings } = this.page.player.story.state;
+    return JSON.stringify([names, standings, ...this.page.chosen]);
+  }
+
+  get isOutdated() {
+    return this.button?.dataset.menu === "server" && this.openedFor !== this.subject;
+  }
+
   // Open the menu of a button, or close it if it is open.
   toggle(button) {
-    if (button === this.button) return this.close();
+    // The button of a server's menu stays on screen until the next frame, even if the server is gone or no longer chosen.
+    const [name] = this.page.chosen;
+    const lacksServer = button.dataset.menu === "server" && !this.page.player.story.state.names.includes(name);
+    if (button === this.button || lacksServer) return this.close();
     const { element } = this;
     const { left, bottom, top } = button.getBoundingClientRect();
     this.button = button;
-    const { names, standings } = this.page.player.story.state;
-    this.servers = JSON.stringify([names, standings]);
+    this.openedFor = this.subject;
     element.replaceChildren(html("ul", {}, MENUS[button.dataset.menu](this.page)));
     element.hidden = false;
     element.style.left = `${Math.max(8, Math.min(left, innerWidth - element.offsetWidth - 8))}px`;
