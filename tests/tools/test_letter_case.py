@@ -46,4 +46,4 @@ def test_two_servers_whose_names_differ_only_in_case_share_no_directory(ignoring
     with LocalCluster(["n1"], timing=PATIENT, first_port=0) as cluster:
         cluster.join("N1")
         assert cluster.directory_of("n1") == cluster.directory / "n1"
-        assert len({name.lower() for name in os.listdir(cluster.directory)}) == 2
+        assert len({path.name.lower() for path in cluster.directory.glob("[nN]*")}) == 2
