@@ -103,7 +103,10 @@ def test_in_real_time_the_prompts_take_turns_and_q_cleans_up(at_a_vote, tmp_path
         assert terminal.text.count("(Pdb)") == 1 and not list(tmp_path.iterdir())
 
 
-def test_a_closed_terminal_ends_the_demo_at_a_prompt(at_a_vote):
+@pytest.mark.skipif(sys.platform == "win32", reason="Windows has no SIGHUP")
+def test_a_closed_terminal_ends_the_demo_at_a_prompt(at_a_vote, request):
+    before = signal.signal(signal.SIGHUP, signal.SIG_DFL)  # under `nohup`, the demo would inherit that it is ignored
+    request.addfinalizer(lambda: signal.signal(signal.SIGHUP, before))
     with demo(at_a_vote) as terminal:
         terminal.prompt()
         terminal.send(signal.SIGHUP)
