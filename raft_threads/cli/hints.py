@@ -20,7 +20,7 @@ def hint(*words: object, pdb: bool = False) -> str:
     """Return what to type to run one of our commands, like `python3 run_demo.py rule S6.4`; with `pdb`, in pdb."""
     in_pdb = ["-m", "pdb"] if pdb else []
     if is_project():
-        start = [NAMED_HERE.get("python3", "python3"), *in_pdb, from_here("run_demo.py")]
+        start = [this_python(), *in_pdb, from_here("run_demo.py")]
     elif not pdb and is_on_the_path(sys.argv[0], "raft-threads"):
         start = ["raft-threads"]
     else:  # only this Python has the package
@@ -28,6 +28,14 @@ def hint(*words: object, pdb: bool = False) -> str:
         start += [*in_pdb, "-m", "raft_threads"]
     before = WORDS_BEFORE.get(str(words[0]), ()) if words else ()
     return to_type([*start, *before, *map(str, words)])
+
+
+def this_python() -> str:
+    """Return the shortest thing to type for this Python, or for the one behind its venv. `python3` may be too old."""
+    ours = os.path.realpath(sys.executable)
+    names = "python3", f"python3.{sys.version_info.minor}"
+    found = (name for name in names if os.path.realpath(shutil.which(name) or os.devnull) == ours)
+    return NAMED_HERE.get("python3") or next(found, sys.executable)
 
 
 def runs_learners_code(command: str) -> bool:

@@ -4,8 +4,8 @@ import importlib.util
 import subprocess
 import sys
 
-from raft_threads.cli.hints import PROJECT, for_this_place
-from raft_threads.server.system.platforms import PYTHON_IN_VENV
+from raft_threads.cli.hints import PROJECT, for_this_place, this_python
+from raft_threads.server.system.platforms import PYTHON_IN_VENV, to_type
 
 # Commands for every shell: PowerShell may not know `&&`.
 INSTALL = ("python3 -m venv .venv", ".venv/bin/python -m pip install -q pytest pytest-timeout")
@@ -29,4 +29,6 @@ def python_with_pytest() -> str:
         and subprocess.run([other, "-c", "import pytest, pytest_timeout"], capture_output=True).returncode == 0
     ):
         return str(other)
-    raise PytestMissing("\n   ".join([f"pytest is missing; in {PROJECT}, run:", *map(for_this_place, INSTALL)]))
+    make_venv, install = INSTALL
+    lines = make_venv.replace("python3", to_type([this_python()])), for_this_place(install)
+    raise PytestMissing("\n   ".join([f"pytest is missing; in {PROJECT}, run:", *lines]))

@@ -154,6 +154,23 @@ def test_a_hint_in_a_checkout_works_from_any_directory(tmp_path: Path, monkeypat
 
 
 @needs_a_posix_shell
+@pytest.mark.parametrize("name", ["python3", f"python3.{sys.version_info.minor}", None])
+def test_a_hint_starts_this_python_even_if_the_systems_is_too_old(name, tmp_path, monkeypatch):
+    """`name` is what the shell calls this Python, if it finds it at all."""
+    ours, systems = tmp_path / "ours", tmp_path / "systems"
+    for folder in ours, systems:
+        folder.mkdir()
+    (systems / "python3").write_text("#!/bin/sh\necho too old", encoding="utf-8")
+    (systems / "python3").chmod(0o755)
+    if name:
+        (ours / name).symlink_to(os.path.realpath(sys.executable))
+    monkeypatch.setenv("PATH", f"{ours}:{systems}")
+    line = hints.hint("--version")
+    assert subprocess.check_output(line, shell=True).startswith(b"raft-threads ")
+    assert line.startswith(f"{name or quoted(sys.executable)} ")
+
+
+@needs_a_posix_shell
 def test_raft_threads_is_suggested_only_if_the_shell_finds_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (tmp_path / "raft-threads").touch(0o755)
     monkeypatch.setattr(hints, "is_project", lambda: False)
@@ -185,8 +202,7 @@ def test_no_text_spells_out_how_we_are_started() -> None:
 @pytest.mark.parametrize("how", ["checkout", "wheel on the PATH", "wheel"])
 def test_every_command_that_we_suggest_runs(how: str, tmp_path: Path) -> None:
     """Each in a shell of its own. pip builds the wheel, so this needs a package index."""
-    with_pytest = os.pathsep.join([str(Path(sys.executable).parent), os.environ["PATH"]])
-    place = place_in(tmp_path, f"python3 {quoted(ROOT / 'run_demo.py')}", PATH=with_pytest)
+    place = place_in(tmp_path, f"python3 {quoted(ROOT / 'run_demo.py')}")
     if how != "checkout":
         programs = install_wheel(tmp_path)
         path = os.pathsep.join([*[str(programs)] * (how != "wheel"), os.environ["PATH"]])

@@ -5,7 +5,7 @@ import textwrap
 from bdb import BdbQuit
 from pathlib import Path
 
-from raft_threads.cli.hints import hint, page
+from raft_threads.cli.hints import hint, page, this_python
 from raft_threads.cli.paragraphs import wrapped
 from raft_threads.learn.exercises.earlier_folders import add_earlier_fields_to_state
 from raft_threads.learn.exercises.exercise import (
@@ -164,5 +164,5 @@ def check(path: Path) -> bool:
     elif habits.missing:
         print(leaves_out(habits.missing))
     print("Now run your file as three real processes, which keep their files in a temporary folder:")
-    print(f"   {to_type(['python3', str(path)])}\nCompare with ours:\n   {hint('exercise', 'solution', THREADS)}")
+    print(f"   {to_type([this_python(), str(path)])}\nCompare with ours:\n   {hint('exercise', 'solution', THREADS)}")
     return True

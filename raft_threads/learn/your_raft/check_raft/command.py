@@ -6,7 +6,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from raft_threads.cli.hints import for_this_place, hint, page, prog
+from raft_threads.cli.hints import for_this_place, hint, page, prog, this_python
 from raft_threads.cli.paths import user_path
 from raft_threads.learn.checks.exit_codes import exit_code_of
 from raft_threads.learn.your_raft.check_raft.cluster import Cluster
@@ -64,7 +64,7 @@ def run_program(arguments: argparse.Namespace) -> int:
 def parse(argv: list[str]) -> argparse.Namespace:
     """Return the arguments, or exit with what is wrong with them."""
     usage = "%(prog)s [OPTIONS] PROGRAM [ITS ARGUMENTS]"
-    example = to_type([for_this_place("python3"), page("my_raft.py")])
+    example = to_type([this_python(), page("my_raft.py")])
     purpose, examples = for_this_place(PURPOSE), EXAMPLES.format(check_raft=hint("check-raft"), example=example)
     parser = argparse.ArgumentParser(
         prog("check-raft"), usage, purpose, examples, formatter_class=argparse.RawDescriptionHelpFormatter
