@@ -195,6 +195,14 @@ def test_under_faults_elect_outlasts_a_long_partition(led, no_fault_comes):
         assert led.elect("n2") == "n2"
 
 
+def test_under_faults_a_write_spends_no_patience_on_a_server_that_has_crashed(led, no_fault_comes):
+    with led.faults("mixed"):
+        crash_n1_before_it_hears_a_reply(led)
+        began = led.now
+        led.put("x", "2")
+        assert "n1" not in led.running and led.now - began < 3
+
+
 def test_a_failed_election_blames_the_log_only_if_another_one_is_more_up_to_date(cluster):
     cluster.elect("n1")
     cluster.wait_until_applied_everywhere()
