@@ -9,6 +9,7 @@ from processes import ROOT
 from raft_threads.learn.clusters.local_cluster import LocalCluster
 from raft_threads.learn.simulation.timings import PATIENT
 from raft_threads.learn.site.packages import project_files
+from raft_threads.server.network import users_secret
 
 
 @pytest.fixture
@@ -46,4 +47,4 @@ def test_two_servers_whose_names_differ_only_in_case_share_no_directory(ignoring
     with LocalCluster(["n1"], timing=PATIENT, first_port=0) as cluster:
         cluster.join("N1")
         assert cluster.directory_of("n1") == cluster.directory / "n1"
-        assert len({path.name.lower() for path in cluster.directory.glob("[nN]*")}) == 2
+        assert len({name.lower() for name in os.listdir(cluster.directory)} - {users_secret.FILE.parent.name}) == 2
