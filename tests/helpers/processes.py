@@ -13,6 +13,7 @@ from typing import Any
 from raw_sockets import PATIENCE
 
 from raft_threads.learn.clusters.process_cluster import ServerProcess
+from raft_threads.state import Role
 
 ROOT = Path(__file__).resolve().parent.parent.parent
 
@@ -56,6 +57,20 @@ def send_when_it_waits(process: subprocess.Popen[Any], number: int) -> None:
         process.send_signal(number)
     elif process.poll() is None:
         send_to_thread(process.pid, process.pid, int(number))  # the main thread has the id of its process
+
+
+def wait_for_a_leaders_disk(node) -> None:
+    """If `node` leads, wait until it has saved its log.
+
+    A leader can commit without its own copy (Diss. §10.2.1). If it stops just then, it restarts with a shorter log than
+    the others, and loses the one election that the test starts.
+    """
+
+    def has_saved() -> bool:
+        with node.monitor.lock:
+            return node.state.role is not Role.LEADER or node.state.is_saved()
+
+    wait_until(has_saved, "the leader does not save its log")
 
 
 def wait_until(predicate: Callable[[], bool], otherwise: str) -> None:

@@ -8,7 +8,7 @@ import shutil
 from contextlib import ExitStack, closing
 
 import pytest
-from processes import wait_until
+from processes import wait_for_a_leaders_disk, wait_until
 from raw_sockets import PATIENCE, RawClient, RawServer, free_addresses, hello_from, line
 
 from raft_threads import Client
@@ -46,6 +46,7 @@ class Servers:
 
     def stop(self, *names):
         for name in names:
+            wait_for_a_leaders_disk(self.running[name].node)
             self.running.pop(name).stop()
 
     def elect(self, name, *followers):

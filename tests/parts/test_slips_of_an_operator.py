@@ -14,7 +14,7 @@ from types import SimpleNamespace
 import pytest
 from doubles import NEVER, Background, ScriptedTransport
 from own_programs import Counter, counter_with, failure_of, serving
-from processes import wait_until
+from processes import wait_for_a_leaders_disk, wait_until
 from raw_sockets import PATIENCE, free_addresses
 from systems import needs_to_replace_open_files
 
@@ -77,11 +77,12 @@ def test_a_client_goes_on_with_the_members_that_it_has_added_or_asked_for(tmp_pa
 def grown_to_three(directory):
     """Grow n1 to three servers that began with only their own addresses, and stop n3. Yield those, n2 and a client."""
     cluster = free_addresses("n1", "n2", "n3")
-    with led_by_n1(directory, {"n1": cluster["n1"]}), ExitStack() as stack:
+    with led_by_n1(directory, {"n1": cluster["n1"]}) as [n1], ExitStack() as stack:
         n2, n3 = (stack.enter_context(joining(directory / name, name, cluster[name])) for name in ("n2", "n3"))
         client = stack.enter_context(Client({"n1": cluster["n1"]}, timeout=PATIENCE))
         client.change_members(Change.ADD, [f"n2={cluster['n2']}", f"n3={cluster['n3']}"])
         client.execute(b"count")
+        wait_for_a_leaders_disk(n1.node)
         n3.stop()
         yield cluster, n2, client
 
