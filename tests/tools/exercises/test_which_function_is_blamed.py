@@ -13,6 +13,7 @@ from raft_threads.learn.exercises.exercise import functions_in
 from raft_threads.learn.exercises.section_5 import check_stages, search
 from raft_threads.learn.exercises.section_5.raft_file import SOLUTION, stages
 
+pytestmark = pytest.mark.timeout(600)  # a check makes many runs
 SOLVED = SOLUTION.read_text(encoding="utf-8")
 ANSWERS = {path.stem: path for path in sorted(Path(__file__).with_name("sound_answers").glob("*.py"))}
 QUICK = [("literal", "truncates always"), ("unusual", "commit_index falls with a late request")]

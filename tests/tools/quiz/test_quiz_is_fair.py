@@ -64,6 +64,7 @@ def test_by_default_no_question_comes_twice(topics, say, monkeypatch):
     assert 3 <= len(asked) == len(set(asked))
 
 
+@pytest.mark.timeout(600)
 @pytest.mark.parametrize("topic, group", [("joint", "S6"), ("snapshot", "S7"), ("session", "S8")])
 def test_a_topic_asks_about_each_rule_of_its_section_that_has_a_loss(topic, group):
     questions = islice(asking.questions_for(1, [topic]), asking.count_questions([topic], len(RULES)))

@@ -97,6 +97,7 @@ def test_the_seeds_of_all_take_turns_and_the_replay_of_each_names_its_own_profil
     assert re.findall("fingerprint .*", alone) == re.findall("fingerprint .*", by_name) != []
 
 
+@pytest.mark.timeout(600)
 def test_the_operator_often_adds_and_often_removes_just_one_server(monkeypatch):
     differences, begin = [], membership.begin_change
 

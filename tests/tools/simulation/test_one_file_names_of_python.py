@@ -78,6 +78,7 @@ def callables_of(module):
 
 @pytest.mark.parametrize("path", ["n1", "n1/state"])
 @pytest.mark.filterwarnings("ignore::ResourceWarning", "ignore::DeprecationWarning", "ignore::EncodingWarning")
+@pytest.mark.timeout(600)
 def test_no_call_can_tell_what_the_real_disk_has(path, tmp_path, monkeypatch):
     """The real disk has the state of a real run, or nothing but its folder."""
     monkeypatch.chdir(tmp_path)

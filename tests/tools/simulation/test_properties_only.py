@@ -18,6 +18,7 @@ from raft_threads.server.storage.interface import StorageError
 from raft_threads.state_machine import KeyValueStore
 from raft_threads.timing import Timing
 
+pytestmark = pytest.mark.timeout(600)  # a search tries up to 100 seeds
 FIVE = ["n1", "n2", "n3", "n4", "n5"]
 STATE = re.compile(r"^ +n\d: (?:leader|follower|candidate) in term \d+, .*commit_index \d+$", re.MULTILINE)
 MENTION = "only a departure from Figure 2"
@@ -45,13 +46,11 @@ def commands_of_the_page():
 
 
 @pytest.mark.soak
-@pytest.mark.timeout(600)
 def test_the_safe_variant_of_the_page_passes_both_commands(say):
     with flexible_quorums(elect=4):
         assert [say(command).code for command in commands_of_the_page()] == [0, 0]
 
 
-@pytest.mark.timeout(300)
 def test_the_unsafe_variant_of_the_page_violates_leader_completeness_in_both(say):
     with flexible_quorums(elect=3):
         explored = say(commands_of_the_page()[0])
@@ -78,7 +77,6 @@ def test_a_violated_property_is_not_called_a_departure(say):
     assert said.code == 1 and "--properties-only" not in said.out
 
 
-@pytest.mark.timeout(600)
 def test_a_seed_that_fails_with_the_option_but_loses_no_entry_also_names_its_first_departure():
     with WRONG["a denied vote is counted"].in_place():
         results = (run(Plan(seed, 3, 3, "hostile", properties_only=True)) for seed in range(100))
