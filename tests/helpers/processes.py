@@ -28,9 +28,9 @@ def environment() -> dict[str, str]:
     return {**os.environ, "PYTHONPATH": os.pathsep.join([str(ROOT), str(ROOT / "tests" / "helpers")])}
 
 
-def run(*arguments: str, **options: Any) -> subprocess.CompletedProcess[str]:
+def run(*arguments: str, timeout: float | None = PATIENCE, **options: Any) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
-        command_line(*arguments), capture_output=True, text=True, timeout=PATIENCE, env=environment(), **options
+        command_line(*arguments), capture_output=True, text=True, timeout=timeout, env=environment(), **options
     )
 
 

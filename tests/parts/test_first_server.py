@@ -268,8 +268,9 @@ def test_wherever_a_crash_cuts_off_the_file_the_changes_before_it_are_read() -> 
 
 
 @pytest.mark.soak
+@pytest.mark.timeout(600)  # it waits for some 2,000 fsyncs, one after the other
 @pytest.mark.parametrize("command", [["-m", "raft_threads.first_server"], ["raft_threads/first_server.py"]])
 def test_one_command_runs_the_demo(command: list[str]) -> None:
     """On the usual ports, which must be free."""
-    ended = subprocess.run([sys.executable, *command], cwd=ROOT, capture_output=True, text=True, timeout=PATIENCE)
+    ended = subprocess.run([sys.executable, *command], cwd=ROOT, capture_output=True, text=True)
     assert "The three logs are equal." in ended.stdout and not ended.stderr, ended

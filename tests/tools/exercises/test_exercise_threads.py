@@ -227,7 +227,7 @@ print("no end of line", end="")
 class Server("""
 
 
-@pytest.mark.parametrize("commands", [10, pytest.param(1000, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("commands", [10, pytest.param(1000, marks=[pytest.mark.soak, pytest.mark.timeout(600)])])
 def test_the_learners_file_runs_as_three_real_processes_whatever_it_prints(server, say, commands):
     ports = dict(zip(("n1", "n2", "n3"), free_ports(3)))
     solve(server, say, '{"n1": 3501, "n2": 3502, "n3": 3503}', str(ports))
