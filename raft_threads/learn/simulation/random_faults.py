@@ -19,6 +19,8 @@ class RandomFaults:
     def __init__(self, cluster: Target) -> None:
         self._cluster = cluster
         self._blocks: list[Chaos] = []
+        # For each method that is running, when it will have used half of its time.
+        self._halfway: list[float] = []
 
     @property
     def are_on(self) -> bool:
@@ -31,7 +33,21 @@ class RandomFaults:
         return [server for chaos in self._blocks for server in chaos.crashed]
 
     def keep_trying[T](self, call: Callable[[Attempt], T], seconds: float) -> T:
-        """Return the result of `call`. While the faults may be why it has none, repeat it for up to `seconds`."""
+        """Return the result of `call`. While the faults may be why it has none, repeat it for up to `seconds`.
+
+        The faults pause in the second half of that time. Raft makes progress only if messages are quick and failures
+        are rare (§5.6). A drawn profile may allow none, and sound servers would be blamed for that.
+        """
+        self._halfway.append(halfway := self._cluster.now + seconds / 2)
+        try:
+            return self._repeat(call, seconds)
+        finally:
+            self._halfway.remove(halfway)
+
+    def _a_method_is_late(self) -> bool:
+        return any(self._cluster.now >= halfway for halfway in self._halfway)
+
+    def _repeat[T](self, call: Callable[[Attempt], T], seconds: float) -> T:
         cluster, deadline, is_repeated = self._cluster, self._cluster.now + seconds, False
         while True:
             were_on = self.are_on  # another thread may end the block during the call
@@ -82,6 +98,7 @@ class RandomFaults:
         self._blocks.append(chaos)
         cluster.scheduler.policy.become(profile.tendencies)
         chaos.start()
+        chaos.pause_while(self._a_method_is_late)
         try:
             yield
         except Exception as error:

@@ -2,11 +2,13 @@
 
 import random
 from contextlib import suppress
+from dataclasses import replace
 
 import pytest
 
 from raft_threads import SERVER_OPTIONS, OutcomeUnknown, Timing, replication
 from raft_threads.learn.clusters.servers import NotRunning
+from raft_threads.learn.simulation import chaos
 from raft_threads.learn.simulation.chaos import PROFILES, Chaos
 from raft_threads.learn.simulation.cluster import SimulatedCluster
 from raft_threads.messages import TimeoutNow
@@ -201,6 +203,42 @@ def test_under_faults_a_write_spends_no_patience_on_a_server_that_has_crashed(le
         began = led.now
         led.put("x", "2")
         assert "n1" not in led.running and led.now - began < 3
+
+
+def crashes_in(cluster, seconds):
+    before = cluster.stream.counts["Crashed"]
+    cluster.run_for(seconds)
+    return cluster.stream.counts["Crashed"] - before
+
+
+NO_PROGRESS = {
+    "crashes": {"between_crashes": 0.001, "longest_downtime": 0.001},
+    "losses": {"between_crashes": 0.05, "weather": replace(chaos.HOSTILE_PROFILE.weather, loss=1.0)},
+}
+
+
+@pytest.mark.parametrize("faults", NO_PROGRESS)
+@pytest.mark.parametrize("call", [lambda cluster: cluster.put("x", "2"), lambda cluster: cluster.elect("n2")])
+def test_faults_that_allow_no_progress_pause_until_the_method_has_its_result(led, monkeypatch, faults, call):
+    """§5.6."""
+    monkeypatch.setattr(chaos, "HOSTILE_PROFILE", replace(chaos.HOSTILE_PROFILE, **NO_PROGRESS[faults]))
+    led.patience = 4
+    with led.faults():
+        assert crashes_in(led, 0.5)
+        began = led.now
+        call(led)
+        assert led.now - began > led.patience / 2
+        assert crashes_in(led, 0.5) and led.network.weather == chaos.HOSTILE_PROFILE.weather
+
+
+def test_a_cluster_that_makes_no_progress_without_faults_either_still_fails_and_the_faults_go_on(led):
+    for sender, receiver in links_between([["n1"], ["n2"], ["n3"]]):
+        led.network.hold(sender, receiver)
+    led.patience = 4
+    with led.faults():
+        with pytest.raises(TimeoutError):
+            led.elect("n2")
+        assert crashes_in(led, 10)
 
 
 def test_a_failed_election_blames_the_log_only_if_another_one_is_more_up_to_date(cluster):
