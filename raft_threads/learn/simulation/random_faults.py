@@ -19,7 +19,7 @@ class RandomFaults:
     def __init__(self, cluster: Target) -> None:
         self._cluster = cluster
         self._blocks: list[Chaos] = []
-        # For each method that is running, when it will have used half of its time.
+        # For each method that is running, when it will have used half of the cluster's patience.
         self._halfway: list[float] = []
 
     @property
@@ -35,10 +35,10 @@ class RandomFaults:
     def keep_trying[T](self, call: Callable[[Attempt], T], seconds: float) -> T:
         """Return the result of `call`. While the faults may be why it has none, repeat it for up to `seconds`.
 
-        The faults pause in the second half of that time. Raft makes progress only if messages are quick and failures
-        are rare (§5.6). A drawn profile may allow none, and sound servers would be blamed for that.
+        After half of the cluster's patience, the faults pause. Raft makes progress only if messages are quick and
+        failures are rare (§5.6). A drawn profile may allow none, and sound servers would be blamed for that.
         """
-        self._halfway.append(halfway := self._cluster.now + seconds / 2)
+        self._halfway.append(halfway := self._cluster.now + self._cluster.patience / 2)
         try:
             return self._repeat(call, seconds)
         finally:

@@ -241,6 +241,17 @@ def test_a_cluster_that_makes_no_progress_without_faults_either_still_fails_and_
         assert crashes_in(led, 10)
 
 
+def test_a_short_timeout_does_not_pause_the_faults(led):
+    for sender, receiver in links_between([["n1"], ["n2"], ["n3"]]):
+        led.network.hold(sender, receiver)
+    for server in led.servers:
+        led.restart(server)
+    with led.faults():
+        led.begin(lambda: led.read("x", timeout=1))  # it waits longer than that for a leader
+        led.run_for(1)
+        assert crashes_in(led, 10)
+
+
 def test_a_failed_election_blames_the_log_only_if_another_one_is_more_up_to_date(cluster):
     cluster.elect("n1")
     cluster.wait_until_applied_everywhere()
