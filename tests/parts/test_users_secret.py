@@ -3,6 +3,8 @@
 A user is a home folder here: a program of another user is one that has another secret.
 """
 
+import errno
+import logging
 import os
 import socket
 import ssl
@@ -10,7 +12,7 @@ import subprocess
 import sys
 from contextlib import ExitStack, suppress
 from pathlib import Path
-from threading import Barrier
+from threading import Barrier, current_thread
 
 import pytest
 from doubles import Background
@@ -94,6 +96,94 @@ def test_a_program_that_types_the_protocol_is_told_what_the_server_needs(tmp_pat
         typing.send(line(HELLO) + line({"type": "command", "timeout": 5, "lines": 1}) + b"count\n")
         assert "--allow-anyone" in typing.read()["message"] and typing.is_ended()
         assert client.query(b"total") == b"0"
+
+
+def test_the_sentence_that_asks_for_the_secret_is_the_one_that_clients_of_0_12_0_compare(tmp_path):
+    sentence = (
+        "this server's system can't tell users apart, so it serves only programs that prove their user's secret; use a "
+        "client of 0.12.0 or later, or have it started with --allow-anyone"
+    )
+    with serving(tmp_path / "n1") as (server, _), RawClient(server.cluster["n1"], with_secret=False) as typing:
+        typing.send(line(HELLO))
+        assert typing.read() == {"type": "error", "message": sentence}
+    assert sentence in (ROOT / "docs" / "wire-format.md").read_text(encoding="utf-8")
+
+
+@pytest.mark.parametrize("sent, lines", [(b"", 0), (line(HELLO), 1)], ids=["nothing", "a plain hello"])
+def test_a_connection_is_logged_as_rejected_only_if_it_has_sent_something(tmp_path, caplog, sent, lines):
+    caplog.set_level(logging.INFO)
+    with serving(tmp_path / "n1") as (server, _), RawClient(server.cluster["n1"], with_secret=False) as caller:
+        caller.send(sent)
+        caller.socket.shutdown(socket.SHUT_WR)
+        while caller.read_line():
+            pass
+    assert caplog.text.count("rejected a connection") == lines
+
+
+def test_ctrl_c_during_a_handshake_is_not_swallowed(tmp_path):
+    """Python raises KeyboardInterrupt when it next runs code. So raise it in any code that OpenSSL calls."""
+    called_by_openssl = []
+
+    def interrupt(frame, event, argument):
+        if event == "call" and frame.f_back.f_code is ssl.SSLSocket.do_handshake.__code__:
+            if frame.f_globals is not vars(ssl) and frame.f_globals is not vars(socket):
+                called_by_openssl.append(frame.f_code)
+                raise KeyboardInterrupt
+
+    with serving(tmp_path / "n1") as (server, _):
+        sys.setprofile(interrupt)
+        try:
+            connection.connect(Hello("raft"), None, server.cluster["n1"], PATIENCE).close()
+        finally:
+            sys.setprofile(None)
+    assert called_by_openssl == []
+
+
+@pytest.mark.parametrize("who", ["MainThread", "n1/rpc-from"], ids=["the client", "the server"])
+def test_a_call_tries_again_if_no_descriptor_is_free_to_read_the_secret(tmp_path, monkeypatch, who):
+    read_text, shortages = Path.read_text, [errno.EMFILE, errno.ENFILE]
+
+    def read_unless_short(path, **options):
+        if shortages and current_thread().name.startswith(who):
+            raise OSError(shortages.pop(), "Too many open files")
+        return read_text(path, **options)
+
+    with serving(tmp_path / "n1") as (_, client):
+        monkeypatch.setattr(Path, "read_text", read_unless_short)
+        assert client.execute(b"count") == b"1" and shortages == []
+
+
+def test_a_lack_of_descriptors_to_make_the_secret_is_not_blamed_on_it_and_leaves_nothing(home, monkeypatch):
+    def no_descriptor(*arguments, **options):
+        raise OSError(errno.EMFILE, "Too many open files")
+
+    with monkeypatch.context() as patch, pytest.raises(OSError) as raised:
+        patch.setattr(users_secret, "open", no_descriptor, raising=False)
+        patch.setattr(os, "open", no_descriptor)
+        UsersSecret.made_if_needed()
+    assert raised.value.errno == errno.EMFILE and os.listdir(home) == []
+
+
+@pytest.mark.parametrize("is_root", [False, True])
+def test_a_client_with_another_home_hears_of_that_and_only_root_of_sudo(
+    tmp_path, strangers_secret, monkeypatch, is_root
+):
+    """On Linux, sudo sets HOME to root's."""
+    monkeypatch.setattr(users_secret, "ROOT_USER", users_secret.our_user() if is_root else -1, raising=False)
+    with serving(tmp_path / "n1", key=strangers_secret) as (server, _):
+        with pytest.raises(NotExecuted, match="may have another HOME.* the same HOME") as raised:
+            Client(server.cluster, timeout=FOREVER).execute(b"count")
+    assert ("run it without sudo" in str(raised.value)) == is_root
+
+
+@windows_lacks("numbers for users")
+def test_root_with_a_users_home_is_told_to_leave_out_sudo(tmp_path, monkeypatch):
+    """On macOS, sudo keeps HOME."""
+    with serving(tmp_path / "n1") as (server, _):
+        monkeypatch.setattr(users_secret, "ROOT_USER", 60001, raising=False)
+        monkeypatch.setattr(users_secret, "our_user", lambda: 60001)
+        with pytest.raises(NotExecuted, match="belongs to another user; run it without sudo$"):
+            Client(server.cluster, allow_anyone=True, timeout=FOREVER).execute(b"count")
 
 
 def with_a_certificate(connected):
