@@ -8,9 +8,7 @@ import signal
 import sqlite3
 import subprocess
 import sys
-import textwrap
 from contextlib import closing, suppress
-from functools import partial
 
 import pytest
 from own_programs import Counter, new_server, serving
@@ -18,9 +16,6 @@ from pages import ROOT, Page
 from raw_sockets import PATIENCE, free_addresses
 from systems import needs_a_posix_shell
 
-from raft_threads.learn.checks.invariants import InvariantViolation
-from raft_threads.learn.simulation.cluster import SimulatedCluster
-from raft_threads.server.safeguards.checked_machine import StateMachineError
 from raft_threads.server.storage.interface import StorageError
 
 # After the recipe, n1 goes down, so a majority needs n5.
@@ -108,22 +103,3 @@ def test_starting_a_server_with_sqlite_twice_loses_nothing(tmp_path):
         assert client.execute(b"count") == b"2"
     with closing(CounterInSqlite(path)) as restarted, serving(directory, restarted) as (_, client):
         assert client.query(b"total") == b"2"
-
-
-class ForgetfulCounter(Counter):
-    def restore(self, records):
-        self.total = len(records[1:])
-
-
-@pytest.mark.parametrize("seed", range(10))
-def test_the_steps_for_testing_restore_pass_a_sound_one_and_fail_one_that_forgets_everything(seed):
-    section = Page(ROOT / "docs" / "your-own.md").text.partition("## In a debugger")[2].partition("\n## ")[0]
-    steps = textwrap.dedent("".join(re.findall(r"^    (?!from ).*\n", section, re.MULTILINE)))
-    simulated = partial(SimulatedCluster, seed=seed)
-
-    exec(steps, {"SimulatedCluster": simulated, "Counter": Counter})
-    with pytest.raises(StateMachineError, match="restore has had no effect"):
-        exec(steps, {"SimulatedCluster": simulated, "Counter": ForgetfulCounter})
-    trusted = type("Trusted", (ForgetfulCounter,), {"snapshots_are_tested": True})
-    with pytest.raises(InvariantViolation, match="State Machine Safety: the state machines differ"):
-        exec(steps, {"SimulatedCluster": simulated, "Counter": trusted})

@@ -11,8 +11,9 @@ def marks_of(page):
 
 
 @pytest.mark.parametrize("page", [pytest.param(page, id=page.name, marks=marks_of(page)) for page in PAGES])
-def test_every_box_shows_what_the_source_and_real_runs_give(page):
+def test_every_box_shows_what_the_source_and_real_runs_give(page, capfd, caplog):
     assert page.text == refreshed(page.text), f"run {COMMAND}, and check that the text around the boxes still fits"
+    assert (capfd.readouterr().err, caplog.text) == ("", "")  # outside of pytest, a logged warning goes to stderr
 
 
 @pytest.mark.parametrize(

@@ -145,17 +145,17 @@ LONG = 2 * PATIENCE
 
 
 @pytest.mark.parametrize("name", ["simulation.md", "your-own.md"])
-def test_the_program_prints_what_the_page_says(name: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_program_prints_what_the_page_says(name: str, capsys, caplog) -> None:
     program = page(name).answers()[0]  # a later one has a comment that has it refreshed
     exec(for_a_busy_machine(program.code), {})
-    assert capsys.readouterr().out == program.output
+    assert (*capsys.readouterr(), caplog.text) == (program.output, "", "")
 
 
-def test_a_program_learns_that_its_server_leads_and_adds_another(capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_program_learns_that_its_server_leads_and_adds_another(capsys, caplog) -> None:
     counter, _, program = page("your-own.md").answers()
     imports_and_class = counter.code.partition("cluster = ")[0]
     exec(for_a_busy_machine(imports_and_class + program.code), {})
-    assert capsys.readouterr().out == program.output
+    assert (*capsys.readouterr(), caplog.text) == (program.output, "", "")
 
 
 def test_a_program_logs_what_its_server_does_only_if_it_asks_for_that() -> None:

@@ -1,0 +1,183 @@
+"""A snapshot replaces all of a follower's state, and leaves out no field (Fig. 13, rule 8). Sound machines pass."""
+
+import json
+
+import pytest
+from own_programs import Counter, counter_with, serving
+from raw_sockets import PATIENCE
+
+from raft_threads import NotExecuted
+from raft_threads.learn.simulation.cluster import SimulatedCluster
+from raft_threads.server.safeguards.checked_machine import CheckedMachine, StateMachineError
+from raft_threads.state_machine import KeyValueStore, put_command
+
+
+class Names:
+    """`+a` adds a name, and `-a` removes it. Like a set, it has an order that `restore` does not keep."""
+
+    def __init__(self):
+        self.names = []
+
+    def apply(self, command):
+        self.names = [name for name in self.names if name != command[1:]] + [command[1:]] * command.startswith(b"+")
+        return b"ok"
+
+    def query(self, query):
+        return b" ".join(sorted(self.names))
+
+    def capture(self):
+        return list(self.names)
+
+    def restore(self, records):
+        self.names = sorted(records)
+
+
+class NamesInOneRecord(Names):
+    def capture(self):
+        return [b" ".join(self.names)]
+
+    def restore(self, records):
+        self.names = sorted(records[0].split())
+
+
+class RejectsAnEmptySnapshot(Names):
+    def restore(self, records):
+        self.names = [records[0], *records[1:]]
+
+
+class Appends(Names):
+    def restore(self, records):
+        self.names += records
+
+
+class Updates(Names):
+    def restore(self, records):
+        self.names = list(dict.fromkeys(self.names) | dict.fromkeys(records))
+
+
+def answer_of_a_follower_that_missed(commands, machine, restarts=False):
+    """n3 has the names a and b when it gets the leader's snapshot. Return what it then answers as leader."""
+    with SimulatedCluster(state_machine=machine) as cluster:
+        cluster.elect("n1")
+        client = cluster.client()
+        for command in b"+a", b"+b":
+            client.execute(command)
+        cluster.wait_until_applied_everywhere()
+        if restarts:
+            cluster.take_snapshot("n3")
+            cluster.restart("n3")
+            cluster.wait_until_applied_everywhere()
+        cluster.isolate("n3")
+        for command in commands:
+            client.execute(command)
+        cluster.take_snapshot("n1")
+        cluster.heal()
+        cluster.wait_until_applied_everywhere()
+        cluster.transfer("n3")
+        return client.query(b"")
+
+
+@pytest.mark.parametrize("machine", [Names, NamesInOneRecord])
+def test_a_follower_may_get_the_state_that_it_has_in_another_order(machine):
+    assert answer_of_a_follower_that_missed([b"-a", b"+a"], machine) == b"a b"
+
+
+@pytest.mark.parametrize("restarts", [False, True], ids=["at its first restore", "after a restart's restore"])
+@pytest.mark.parametrize("machine", [Appends, Updates])
+def test_a_restore_that_adds_to_the_state_stops_the_follower(machine, restarts):
+    with pytest.raises(StateMachineError, match="restore has kept the old state.*must replace the state.*is intact"):
+        answer_of_a_follower_that_missed([b"-a", b"+c"], machine, restarts)
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+@pytest.mark.parametrize("machine", [Names, NamesInOneRecord, RejectsAnEmptySnapshot])
+def test_a_restore_that_replaces_the_state_passes(machine, restarts):
+    assert answer_of_a_follower_that_missed([b"-a", b"+c"], machine, restarts) == b"b c"
+
+
+def test_a_restore_that_adds_is_checked_again_if_its_result_happened_to_be_right():
+    checked = CheckedMachine(Updates())
+    checked.apply(b"+a")
+    checked.restore([b"a", b"b"])
+    with pytest.raises(StateMachineError, match="must replace the state"):
+        checked.restore([b"c"])
+
+
+def test_a_machine_that_is_as_new_again_in_other_bytes_finds_itself_in_the_message():
+    class FreeSeats(Names):
+        def __init__(self):
+            self.names = [b"a", b"b"]
+
+    with pytest.raises(StateMachineError, match="snapshots_are_tested.*a set of free seats in another order"):
+        CheckedMachine(FreeSeats()).restore([b"b", b"a"])
+
+
+def test_a_restart_captures_the_restored_state_once():
+    totals = []
+    checked = CheckedMachine(counter_with(capture=lambda self: totals.append(self.total) or Counter.capture(self)))
+    checked.restore([b"7"])
+    checked.apply(b"count")
+    assert [total for total in totals if total] == [7]
+
+
+# A subclass of our store
+
+
+class Locks(KeyValueStore):
+    def __init__(self):
+        super().__init__()
+        self.locks = {}
+
+    def apply(self, command):
+        return (
+            super().apply(command)
+            if command.startswith(b"{")
+            else self.locks.setdefault("door", command.decode()).encode()
+        )
+
+
+class LocksInItsSnapshots(Locks):
+    def capture(self):
+        return [json.dumps([self.items, self.locks]).encode()]
+
+    def restore(self, records):
+        self.items, self.locks = json.loads(records[0])
+
+
+def test_a_subclass_of_the_store_keeps_its_log_if_a_snapshot_would_lack_its_field(tmp_path, caplog):
+    with serving(tmp_path, Locks()) as (server, client):
+        client.put("x", "1")
+        client.execute(b"alice")
+        with pytest.raises(NotExecuted, match="Locks has its own apply.*leaves out locks; write capture and restore"):
+            server.node.take_snapshot(PATIENCE)
+    assert caplog.text.count("leaves out locks") == 1
+    with serving(tmp_path, Locks()) as (server, client):
+        assert client.execute(b"bob") == b"alice"
+
+
+@pytest.mark.parametrize(
+    "machine",
+    [
+        LocksInItsSnapshots,
+        type("WithOurApply", (Locks,), {"apply": KeyValueStore.apply}),
+        type("WithoutAField", (Locks,), {"__init__": KeyValueStore.__init__}),
+        type("Tested", (Locks,), {"snapshots_are_tested": True}),
+    ],
+)
+def test_other_subclasses_of_the_store_get_their_snapshot(machine):
+    checked = CheckedMachine(machine())
+    checked.apply(put_command("x", "1"))
+    assert b'"x"' in b"".join(checked.capture())
+
+
+def test_a_server_warns_of_its_capture_only_once_it_has_applied_a_command(caplog):
+    with SimulatedCluster(["n1"], state_machine=lambda: counter_with(capture=lambda self: [])) as cluster:
+        cluster.elect("n1")
+        cluster.wait_until_applied_everywhere()
+        with pytest.raises(NotExecuted, match="has applied no command") as raised:
+            cluster.take_snapshot("n1")
+        assert caplog.text == "" and "snapshots_are_tested" not in str(raised.value)
+        cluster.client().execute(b"count")
+        with pytest.raises(NotExecuted):
+            cluster.take_snapshot("n1")
+    assert caplog.text.count("may be unfinished") == 1
