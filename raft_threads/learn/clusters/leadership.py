@@ -57,6 +57,13 @@ class Leadership:
             return True
         return self.statuses[server].commit_index >= self.statuses[leader].last_log_index
 
+    def has_settled(self) -> bool:
+        """Return whether no majority is connected, or it has a leader, and that leader's members have caught up."""
+        leader = self.leader_of_majority()
+        if leader is None:
+            return not self.majority_is_connected()
+        return all(map(self.has_rejoined, self.reached_by(leader) & {*self.configurations[leader].servers} - {leader}))
+
     def majority_lacks_leader(self) -> bool:
         """Return whether a majority is connected, but has no leader yet."""
         return self.majority_is_connected() and self.leader_of_majority() is None

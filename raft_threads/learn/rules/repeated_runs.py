@@ -57,11 +57,17 @@ def is_on_the_way() -> bool:
 class PdbWithBack(pdb.Pdb):
     """pdb that can return to the previous stop."""
 
+    # Input that this run has read, and that a new run would lack.
+    cannot_repeat = ""
+
     def do_back(self, _: str) -> None:
         """back
 
         Go back to the previous stop. The program runs again up to there, with the same commands and the same seed.
         """
+        if self.cannot_repeat:
+            self.error(f"can't go back: that starts the run again, and it can't repeat {self.cannot_repeat}")
+            return
         if not any(isinstance(each, Move) for each in _typed):
             self.error("this is the first stop")
             return

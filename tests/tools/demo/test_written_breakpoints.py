@@ -113,14 +113,69 @@ def test_a_closed_terminal_ends_the_demo_at_a_prompt(at_a_vote, request):
         assert terminal.end() == -signal.SIGHUP
 
 
-def test_a_breakpoint_in_the_code_for_sockets_keeps_real_time_because_only_that_reaches_it(tmp_path):
-    copy_project(tmp_path)
-    file = tmp_path / "raft_threads" / "server" / "network" / "rpc_server.py"
-    text = file.read_text(encoding="utf-8").replace("  timer.end_request()", "  breakpoint(); timer.end_request()")
-    file.write_text(text, encoding="utf-8")
-    with demo(tmp_path, "election", "--pace", "fast", own_first_port()) as terminal:
+def copy_with_a_breakpoint(folder, file, function):
+    copy_project(folder)
+    path = folder / "raft_threads" / "server" / file
+    source = path.read_text(encoding="utf-8")
+    edited = re.sub(rf'(def {function}\(.*?""".*?"""\n)', r"\1        breakpoint()\n", source, count=1, flags=re.DOTALL)
+    path.write_text(edited, encoding="utf-8")
+
+
+@pytest.mark.parametrize("place", [("node.py", "stop"), ("network/rpc_server.py", "_read_request")], ids=str)
+def test_the_demo_says_that_it_never_reached_a_breakpoint_and_names_the_clock_that_does(tmp_path, place):
+    copy_with_a_breakpoint(tmp_path, *place)
+    with demo(tmp_path, "election", "--pace", "fast") as terminal:
+        assert terminal.end() == 0
+        assert re.search(r"py, line \d+ was never reached in virtual time.\n.* --clock real.\n$", terminal.text)
+    with demo(tmp_path, "election", "--pace", "fast", "--clock", "real", own_first_port()) as terminal:
         assert "virtual" not in terminal.prompt()
+
+
+def test_a_breakpoint_in_the_clients_service_gets_a_prompt_in_a_sweep_of_seeds(tmp_path):
+    copy_with_a_breakpoint(tmp_path, "process/client_service.py", "handle")
+    with demo(tmp_path, "simulate", "--seeds", "0:2", "--jobs", "2") as terminal:
+        terminal.prompt()
+        assert "ClientService" in terminal.ask("p self")
         quit_without_blame(terminal)
+
+
+def test_in_the_shell_a_crash_of_the_leader_leads_to_an_election_without_another_line(tmp_path):
+    copy_with("if request.term == 2: breakpoint()", "handle_request_vote", tmp_path)
+    with demo(tmp_path, "shell") as terminal:
+        assert "The clock stands still while you type" in terminal.read_until("raft> ")
+        terminal.type("put x 1")
+        terminal.type("crash leader")
+        terminal.prompt()
+        assert terminal.ask("p request.term") == "2\n"
+        quit_without_blame(terminal)
+
+
+def test_in_the_shell_back_says_that_it_cannot_and_keeps_the_prompt(tmp_path):
+    copy_with("if command.startswith(b'{'): breakpoint()", "append_command", tmp_path)
+    with demo(tmp_path, "shell") as terminal:
+        terminal.read_until("raft> ")
+        terminal.type("put x 1")
+        terminal.prompt()
+        terminal.ask("s")
+        terminal.ask("s")
+        before = terminal.ask("w")
+        assert "can't go back" in terminal.ask("back") and terminal.ask("w") == before
+        quit_without_blame(terminal)
+
+
+def test_the_pages_condition_passes_over_heartbeats_and_its_line_switches_the_breakpoint_off(tmp_path):
+    opening = (ROOT / "docs" / "debugging.md").read_text(encoding="utf-8").partition("\n## ")[0]
+    written, typed = (re.search(f"`({start} .*?)`", opening)[1] for start in ("if", "import"))
+    copy_with(written, "handle_append_entries", tmp_path)
+    with demo(tmp_path) as terminal:
+        for _ in range(5):
+            terminal.prompt()
+            assert terminal.ask("p bool(request.entries)") == "True\n"
+            terminal.type("c")
+        terminal.prompt()
+        terminal.ask(typed)
+        terminal.type("c")
+        assert terminal.end() == 0 and "never reached" not in terminal.text
 
 
 def test_with_breakpoints_turned_off_time_is_real(at_a_vote, monkeypatch):
