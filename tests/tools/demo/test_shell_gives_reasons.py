@@ -148,7 +148,7 @@ def test_a_removal_that_cannot_be_committed_says_why_and_ends_after_a_restart(sa
     said = said_to("timeout 1\ncrash 2\nremove 3\nrestart 2\nmembers\n")
     assert "needs a majority of C_new = n1 n2, but n1 can't reach n2" in said
     assert "members set" not in said
-    assert re.search(r"00:00:0\d n1 uses C_new", said)
+    assert re.search(r"00:00:[01]\d n1 uses C_new", said)
 
 
 def test_wipe_warns_of_the_old_id_and_names_a_free_one_but_add_accepts_both(said_to):

@@ -15,6 +15,7 @@ from raft_threads.learn.simulation.when_a_call_matters import CONDITIONS
 AN_ELECTION = f"{BY_HAND}::test_an_election"
 # `s` would stop on these lines, if their comments did not begin with a later section or with "not in".
 HIDDEN_BY_A_COMMENT = """\
+server.apply_thread due_at: if self._restore_must_wait():
 server.election_thread due_at: if self._need_not_wait():
 server.election_thread work: if self._needs_pre_votes():
 server.election_thread start_election: cluster_identity.name_new_cluster(self._state, self._monitor.runtime.random)
