@@ -1,11 +1,20 @@
 """Finds what a diagram needs from a whole run: times, deliveries, cuts, and messages that changed nothing (§5.2)."""
 
+from collections.abc import Iterator
 from typing import Any
 
 from raft_threads.messages import AppendEntries
 from raft_threads.server.events.deliveries import Delivery, find_deliveries
-from raft_threads.server.events.environment import Link, LinksCut, LinksHealed, Record, links_between
-from raft_threads.server.events.events import ElectionTimerSet, Event, MessageReceived, ReplyReceived, StateSummary
+from raft_threads.server.events.environment import Crashed, Link, LinksCut, LinksHealed, Record, links_between
+from raft_threads.server.events.events import (
+    ElectionTimerSet,
+    Event,
+    MessageReceived,
+    ReplyReceived,
+    Restarted,
+    StateSummary,
+    Stopped,
+)
 from raft_threads.server.events.trace import Trace
 
 
@@ -25,6 +34,8 @@ class Run:
                     self.message_ends.setdefault(position, []).append(delivery)
         # The positions at which the network changes, and which links are cut from then on.
         self.cuts = dict(_cuts(trace.records))
+        # A real node that is crashed reports that it stops, like any other. Only the crash is worth telling.
+        self.stops_before_crashes = set(_stops_before_crashes(trace.records))
         names = [*self.header.servers, *map(server_of, self.records)]
         names += [name for delivery in self.deliveries for name in (delivery.sender, delivery.receiver)]
         self.servers = list(dict.fromkeys(name for name in names if name is not None))
@@ -67,6 +78,18 @@ def _seconds_since_the_start(records: list[Record]) -> list[float]:
         latest = max(latest, record.when - records[0].when)
         seconds.append(latest)
     return seconds
+
+
+def _stops_before_crashes(records: list[Record]) -> Iterator[int]:
+    """Yield the positions at which a server stops without a failure of its own, and then is recorded as crashed."""
+    stops: dict[str, int] = {}
+    for position, record in enumerate(records):
+        if isinstance(record, Stopped) and record.failure is None:
+            stops[record.server] = position
+        elif isinstance(record, Restarted):
+            stops.pop(record.server, None)
+        elif isinstance(record, Crashed) and record.server in stops:
+            yield stops.pop(record.server)
 
 
 def _receipts_that_change_nothing(records: list[Record]) -> set[int]:

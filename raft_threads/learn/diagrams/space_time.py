@@ -187,17 +187,11 @@ def kind_of(message: Any) -> str:
 
 def _marks(run: Run, rows: dict[int, int]) -> list[Mark]:
     marks: list[Mark] = []
-    newest: dict[str, Mark] = {}
     for position, row in rows.items():
         record = run.records[position]
         label, server = label_of(record), server_of(record)
-        if label is None or server is None:
-            continue
-        if isinstance(record, Crashed) and server in newest and newest[server].kind == "stop":
-            # A real node that crashes reports that it stops, like any other that is stopped. One mark is enough.
-            marks.remove(newest[server])
-        newest[server] = Mark(row, server, label.kind, label.text, describe_record(record, run.seconds[position]))
-        marks.append(newest[server])
+        if label is not None and server is not None and position not in run.stops_before_crashes:
+            marks.append(Mark(row, server, label.kind, label.text, describe_record(record, run.seconds[position])))
     return marks
 
 

@@ -63,7 +63,10 @@ def moments_of(trace: Trace) -> list[Moment]:
             moments.observe(record)
         except LookupError as error:
             raise BadTrace(f"line {position + 2} of the trace needs an earlier line that is missing") from error
-        if isinstance(record, BecameLeader):
+        if position in run.stops_before_crashes:  # links count moments, so this one stays, without its words
+            stop = {name: value for name, value in moments.told[-1].items() if name not in Words._fields}
+            moments.told[-1] = {**stop, "set": {**stop.get("set", {}), "stopped": False}}
+        elif isinstance(record, BecameLeader):
             moments.tell_of_changes(record.server, match={})
         elif isinstance(record, ReplyReceived) and getattr(record.reply, "success", False):
             _tell_of_match(moments, record)
