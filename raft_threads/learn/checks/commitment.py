@@ -138,7 +138,8 @@ class Commitment:
     def _check_complete(self, leader: ServerState, entry: Entry, commit: ServerState, later: ServerState) -> None:
         """Check that a leader has an entry that was committed in an earlier term (§5.4)."""
         if leader.log is not None and not leader.may_have_more() and not leader.log.has(entry):
-            text = f"{leader.server} leads term {leader.term} without entry {entry.index} of term {entry.term}, "
+            verb = "led" if later is commit else "leads"  # it may have crashed or stepped down before this commit
+            text = f"{leader.server} {verb} term {leader.term} without entry {entry.index} of term {entry.term}, "
             text += f"which was committed in term {commit.term}"
             earlier = leader if later is commit else commit
             rules = ("F2.RequestVote.2.2", "F2.Leaders.4", "F2.State.3")

@@ -35,6 +35,7 @@ class Captions:
     def __init__(self, planned: Sequence[Moment], without: str) -> None:
         self._planned = planned
         self._without = without
+        self._other_way_told = ""
 
     def of_scene(self, number: int, told: Sequence[Moment], notes: Any) -> Moment:
         """Return the title, text and notes for a figure's scene, which shows what has happened in `told`."""
@@ -53,7 +54,9 @@ class Captions:
             )
             return {"title": title, "text": text, "notes": None}
         if other_way := _other_way(told, planned):  # the text and the notes may tell how the servers got here
-            return {"title": title, "text": f"{other_way} {_FIGURE_SAYS} “{text}”", "notes": None}
+            news = "" if other_way == self._other_way_told else f"{other_way} "
+            self._other_way_told = other_way
+            return {"title": title, "text": f"{news}{_FIGURE_SAYS} “{text}”", "notes": None}
         # Even so, the text may conclude something that only the rule guarantees.
         changed = "nothing" if _what_happens(told) == _what_happens(planned) else "no log, term or role"
         text = f"Leaving out {self._without} has changed {changed} so far. With that rule: {text}"
