@@ -31,7 +31,7 @@ class ConfigurationChanged(Event):
         # Once C_new is committed, its change is over. A new server may get it as the C_old of the next change.
         is_changing = self.configuration.is_joint or self.index > self.state.commit_index
         name = configuration_text(self.configuration) if is_changing else f"the configuration {servers}"
-        return Words(f"uses {name}, {origin}", f"uses {servers}", why, rule, size=2, mark="append")
+        return Words(f"uses {name}, {origin}", f"uses {name}", why, rule, size=2, mark="append")
 
 
 @dataclass(frozen=True)

@@ -16,14 +16,29 @@ from raft_threads.learn.diagrams.layout import LANE_WIDTH, Layout, fitted, lay_o
 from raft_threads.learn.diagrams.run import Run, is_heartbeat
 from raft_threads.learn.diagrams.space_time import Window, draw_up
 from raft_threads.learn.diagrams.svg import draw_svg
+from raft_threads.learn.diagrams.text import draw_text
 from raft_threads.log import LogEntry, SnapshotMetadata
 from raft_threads.messages import AppendEntries
 from raft_threads.server.events import environment, events
 from raft_threads.server.events.entry_text import command_text
-from raft_threads.server.events.trace import TraceWriter, read_trace
+from raft_threads.server.events.trace import Header, Trace, TraceWriter, read_trace
 from raft_threads.state import Role
 
 # What is shown
+
+
+@pytest.mark.parametrize(
+    "failure, told", [(None, ["crashes"]), ("the disk is full", ["stops: the disk is full", "crashes"])]
+)
+def test_the_crash_of_a_real_server_is_told_once_but_a_failure_before_it_stays(failure, told) -> None:
+    """A cluster on sockets stops a server in order to crash it."""
+    state = events.StateSummary(1, Role.FOLLOWER, None, None, 0, 0, 0, 0)
+    start = events.Restarted("n1", 0.0, state, (), SnapshotMetadata())
+    run = Run(
+        Trace(Header(("n1",)), [start, events.Stopped("n1", 0.7, state, failure), environment.Crashed(0.8, "n1")])
+    )
+    assert [line.partition("n1 ")[2] for line in draw_text(run)[2:]] == told
+    assert [mark.label for mark in draw_up(run).marks[1:]] == told
 
 
 def test_a_lane_tells_role_and_term_from_row_to_row() -> None:
@@ -312,8 +327,8 @@ def test_the_same_trace_gives_the_same_drawing() -> None:
         ("register", b"", "register"),
         ("session", b'9 2 1 {"op":"increment","key":"n","by":1}', "#2 n+1"),
         ("session", b"makes no sense", "makes no se…"),
-        ("configuration", b'{"servers":{"n1":"","n2":""}}', "C n1 n2"),
-        ("configuration", b'{"servers":{"n1":"","n2":""},"new_servers":{"n2":"","n3":""}}', "C n1 n2+n2 n3"),
+        ("configuration", b'{"servers":{"n1":"","n2":""}}', "C_new"),
+        ("configuration", b'{"servers":{"n1":"","n2":""},"new_servers":{"n2":"","n3":""}}', "C_old,new"),
     ],
 )
 def test_an_entry_is_told_in_a_few_characters(kind: str, body: bytes, text: str) -> None:

@@ -436,7 +436,7 @@ def test_the_moves_of_a_puzzle_lose_a_property_only_without_its_rule(puzzle: Puz
     ("rule", "says"),
     [
         ("F2.AppendEntries.2", ["Entry 2 of n3 is “no-op”, from term 2.", "Entry 2 of n1 is “lost”, from term 1."]),
-        ("S6.8", ["Entry 3 of n1 is “C n1 n2 n3+n1 n2 n3 n4”, from term 1.", "n2 has no entry 3."]),
+        ("S6.8", ["Entry 3 of n1 is “C_old,new”, from term 1.", "n2 has no entry 3."]),
     ],
 )
 def test_a_violation_names_the_entries_in_which_two_logs_differ(rule: str, says: list[str]) -> None:

@@ -6,6 +6,7 @@ from contextlib import closing
 import pytest
 from chromium import Browser
 from lab_page import (
+    box_of,
     choose,
     click,
     labels,
@@ -26,6 +27,11 @@ from raft_threads.learn.lab.settings import BadQuestion, Settings
 pytestmark = pytest.mark.timeout(300)
 
 REMOVE_N4 = [400_000, "remove", "n4", "n2"]
+THREE_WRITES = [[300_000, "put", key, "1", "n2"] for key in "xyz"]
+# All of nine servers but the leader.
+REMOVALS = [
+    [400_000 + 120_000 * turn, "remove", f"n{number}", "n2"] for turn, number in enumerate([*range(9, 2, -1), 1])
+]
 EXPLANATION = "keeps running for election, because it doesn't know that it was removed"
 # The words and boxes of the picture that cover each other, or a band.
 COVERED = """(() => {
@@ -248,6 +254,27 @@ def test_a_removed_server_makes_room_for_a_new_one(page: Browser, url: str) -> N
     assert text_of(page, ".controls .chosen") == "n10:"
 
 
+def test_all_removed_servers_share_one_row_which_stops_them_all(page: Browser, url: str) -> None:
+    begin(page, url, 1_400_000, *REMOVALS, servers=9)
+    (row,) = page.ask("[...document.querySelectorAll('.outsiders span')].map((each) => each.textContent)")
+    assert row == "n1, n3 and six more were removed, so the cluster no longer needs them."
+    assert box_of(page, ".events li:nth-child(5)")["bottom"] < box_of(page, "footer")["top"]
+    click(page, ".outsiders button")
+    page.until("document.querySelectorAll('[data-server]').length == 1")
+    assert list(labels(page)) == ["n2"] and not text_of(page, ".outsiders")
+
+
+@pytest.mark.parametrize("keys", ["", "f"], ids=["with all cards", "in a lecture"])
+def test_after_many_changes_the_newest_entries_fill_the_logs_and_can_be_read(page: Browser, url: str, keys) -> None:
+    begin(page, url, 1_400_000, *THREE_WRITES, *REMOVALS, servers=9)
+    for key in keys:
+        page.press(key)
+    texts = "[...document.querySelectorAll('.entry :is(b, sub)')]"
+    assert min(page.ask(f"{texts}.map((each) => parseFloat(getComputedStyle(each).fontSize))")) >= 8
+    assert page.ask("document.querySelector('[data-log=n2]').lastChild.dataset.index") == "20"
+    assert text_of(page, "[data-log=n9]") == "…"  # its log ends before the first column, but is not empty
+
+
 # Servers that were not added
 
 
@@ -261,6 +288,14 @@ def test_one_can_try_again_to_add_a_server(page: Browser, url: str, acts: list[l
     click(page, f"[data-offer=add-{server}]")
     let_time_pass(page, 400_000)
     assert labels(page)[server] == "" and header(page) == f"{5 + clicks} servers"
+
+
+def test_servers_that_were_not_added_share_a_row_and_are_tried_one_by_one(page: Browser, url: str) -> None:
+    begin(page, url, 1_200_000, *[[400_000, "join", "n2"]] * 3)
+    assert text_of(page, ".outsiders span") == "n6 and n7 were not added to the cluster."
+    click(page, "[data-offer=add-n6]")
+    let_time_pass(page, 400_000)
+    assert text_of(page, ".outsiders span") == "n7 was not added to the cluster."
 
 
 def test_a_server_that_an_old_leader_may_still_add_is_not_stopped_for_good() -> None:
@@ -296,6 +331,20 @@ def test_during_a_change_no_word_or_box_covers_another_or_a_band(page: Browser, 
         page.resize(*size)
         shows(page, ".council.new")
         assert page.ask(COVERED) == []
+
+
+@pytest.mark.parametrize(
+    "servers", [pytest.param(count, marks=[pytest.mark.soak] * (count < 8)) for count in range(3, 10)]
+)
+@pytest.mark.parametrize("crash", [False, True], ids=["one line", "two lines"])
+def test_no_box_with_three_keys_covers_the_label_of_a_removed_server(page, url, servers: int, crash: bool) -> None:
+    """Each server has a label. For two lines, every other one crashes, so that its neighbours keep their boxes."""
+    crashes = [[1_390_000, "crash", *(f"n{number}" for number in range(servers, 2, -2))]] * crash
+    begin(page, url, 1_400_000, *THREE_WRITES, *REMOVALS[9 - servers :], *crashes, servers=servers)
+    assert all(labels(page).values()) and "x=1" in page.ask("document.querySelector('.store').textContent")
+    for key in ("Shift", str(servers), "f"):  # as it is; with a server chosen; in a lecture
+        page.press(key)
+        assert page.ask(COVERED) == [], key
 
 
 def test_the_clients_line_names_the_server(page: Browser, url: str) -> None:

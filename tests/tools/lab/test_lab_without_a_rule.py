@@ -5,7 +5,7 @@ import re
 from contextlib import closing
 
 import pytest
-from lab_page import box_of, click, open_at, open_solved, says, text_of
+from lab_page import box_of, click, open_at, open_first_screen, open_solved, says, text_of
 from web_site import local_lab
 
 from raft_threads.learn.figures import FIGURES
@@ -183,6 +183,22 @@ def test_a_scene_that_differs_only_in_what_is_not_drawn_keeps_its_title_and_name
     assert any(f"only in what the picture doesn't show. {hidden}" in scene["text"] for scene in ours)
 
 
+@pytest.mark.parametrize("rule", ["F2.AppendEntries.1", "F2.Followers.2"])
+def test_only_one_scene_tells_of_the_first_event_that_differs_and_all_still_quote_the_figure(rule):
+    texts = [each["text"] for each in played(play="figure-8", without=rule) if "title" in each]
+    assert len(texts) == 6 and sum("got here in another way" in text for text in texts) == 1
+    assert all("The figure, which has the rule, says" in text for text in texts)
+
+
+@pytest.mark.parametrize(
+    "play, rule, says, role",
+    [("figure-8", "F2.State.4", "S5 led term 3", "down"), ("break S6.8", "S6.8", "n2 leads term 2", "leader")],
+)
+def test_a_violation_does_not_say_of_a_crashed_server_that_it_leads(play, rule, says, role):
+    moments = played(play=play, without=rule)
+    assert moments[-1]["why"].startswith(f"{says} without entry") and servers_after(moments)[says[:2]]["role"] == role
+
+
 def test_a_server_that_never_rests_is_named():
     (end,) = (moment for moment in played(play="figure-5", without="F2.AppendEntries.5") if "stuck" in moment)
     assert re.fullmatch(r"Without the rule, S\d can't go on", end["what"]) and "in a loop" in end["why"]
@@ -257,6 +273,27 @@ def test_the_votes_for_a_leader_that_has_crashed_are_drawn_too(page):
     open_at(page, page.url, 10**9, play="figure-8", without="F2.RequestVote.2.1")
     page.until("document.querySelector('.votes .counted')")
     assert page.ask("document.querySelectorAll('.votes .counted').length") == 4
+
+
+def test_an_entry_that_a_snapshot_replaces_is_not_drawn_as_committed_in_another_log(page):
+    """n1 and n2 have entry 2 of term 1. n1 installs a snapshot that ends with entry 2 of term 2."""
+    open_at(page, page.url, 10**9, play="break F13.7", without="F13.7")
+    page.until("document.body.dataset.lost")
+    dashed = "[...document.querySelectorAll('[data-log] [data-index=\"2\"].open')]"
+    assert page.ask(f"{dashed}.map((each) => each.parentNode.dataset.log)") == ["n2"]
+
+
+def test_a_lecture_shows_the_question_of_each_puzzle_in_large_letters(page):
+    open_first_screen(page, page.url)
+    for number, puzzle in enumerate(PUZZLES):
+        click(page, "[data-menu=puzzles]")
+        page.ask(f"document.querySelectorAll('.menu button')[{number}].click()")
+        page.until(f"document.querySelector('.puzzle .steps')?.textContent.includes('{number + 1} of')")
+        page.press("f")
+        assert text_of(page, ".puzzle") == puzzle.question
+        assert page.ask("parseFloat(getComputedStyle(document.querySelector('.puzzle h2')).fontSize)") >= 20
+        assert box_of(page, ".log-card")["bottom"] <= box_of(page, "footer")["top"]
+        page.press("f")
 
 
 def test_a_lecture_shows_that_a_puzzle_is_solved(page):

@@ -32,6 +32,8 @@ from raft_threads.learn.lab.engine import Engine
 from raft_threads.learn.lab.page_files import page_as_one_file
 from raft_threads.learn.lab.puzzles import PUZZLES
 from raft_threads.learn.lab.recorded import moments_of
+from raft_threads.learn.lab.run import Run
+from raft_threads.learn.lab.settings import Settings
 from raft_threads.learn.rules import RULES
 from raft_threads.log import SnapshotMetadata
 from raft_threads.server.events.environment import Crashed
@@ -183,6 +185,61 @@ def test_the_time_line_of_a_trace_tells_a_crash_a_restart_and_a_stop_as_the_list
     assert page.ask(f"{marks}.map((each) => each.classList[0])") == ["stop", "restart", "crash"]
     texts = page.ask("[...document.querySelectorAll('.track text')].map((each) => each.textContent)")
     assert texts[-2:] == ["n1 restarts", "n1 crashes"] and labels(page) == {"n1": "stopped"}
+    listed = page.ask("[...document.querySelectorAll('[data-event] span')].map((each) => each.textContent)")
+    assert [line for line in listed if "starts" not in line] == ["n1 stops", "n1 crashes"]
+
+
+def test_the_card_of_a_client_that_gives_up_says_so_and_why_it_must_not_write_again(page: Browser, url: str) -> None:
+    """n1 names n2, which has crashed. No card shows code of the client library, which this client does not run."""
+    pause_at(page, url, 3_500_000, [[400_000, "crash", "n2"], [400_000, "put", "x", "1", "n1"]])
+    cards = {}
+    for event in ("A client asks n1", "The client gets no answer"):
+        lines = "[...document.querySelectorAll('[data-event]')]"
+        page.ask(f"{lines}.find((each) => each.textContent.includes('{event}')).click()")
+        says(page, event)
+        shows(page, "[data-do=all-events]")
+        cards[event] = text_of(page, ".event-part")
+        page.press("Escape")
+        shows(page, "[data-event]")
+    assert "server/client/" not in str(cards)
+    for words in ("gives up", "does not try other servers", "executed twice", "session", "§8"):
+        assert words in cards["The client gets no answer"]
+
+
+def test_only_a_write_with_an_unknown_outcome_is_warned_against_a_retry() -> None:
+    with closing(Run(Settings())) as run:
+        for time, *act in [
+            [400_000, "put", "x", "1", "n2"],
+            [500_000, "crash", "n2"],
+            [500_000, "put", "x", "2", "n2"],
+            [500_000, "get", "x", "n2"],
+        ]:
+            run.go_to(time)
+            run.act(*act)
+        run.go_to(4_000_000)
+        details = {each["text"]: each.get("detail", "") for each in run.moments.told if each.get("done")}
+    assert details["x=1"] == "" and "executed twice" in details["x=2"]
+    assert "gives up" in details["read x"] and "write" not in details["read x"]
+
+
+@pytest.mark.parametrize("keys", ["", "f"], ids=["with all cards", "in a lecture"])
+def test_exactly_once_shows_the_duplicate_commands_and_ends_with_its_result(page: Browser, url: str, keys: str) -> None:
+    whole = """[...document.querySelectorAll('[data-log=n1] .entry span')].filter((each) =>
+      each.checkVisibility() && each.scrollWidth <= each.clientWidth).map((each) => each.textContent)"""
+    pause_at(page, url, 7_070_668, play="exactly-once")
+    says(page, "Next: The same again")
+    for key in keys:
+        page.press(key)
+    assert page.ask(whole).count("m+1") == 5
+    page.ask("document.querySelector('[data-do=scene]').click()")
+    says(page, "Checked: ")
+    assert headline(page) == "Checked: in a session, 3 increments count as 3; without one, they counted as 5."
+    assert [text[:2] for text in page.ask(whole) if text.endswith("n+1")] == ["#1", "#2", "#2", "#3", "#3"]
+
+
+def test_the_story_of_pre_vote_ends_with_its_own_result_too() -> None:
+    with closing(Run(Settings(play="pre-vote"))) as run:
+        assert run.moments.told[-1]["what"].endswith("still leads it")
 
 
 def click_slowly(page: Browser, selector: str, meanwhile: Callable[[], None]) -> None:

@@ -233,6 +233,7 @@ def test_a_question_comes_before_its_answer(page: Browser) -> None:
     page.until("document.querySelector('.question .choices')")
     assert "S5 has an entry" not in page.ask("document.querySelector('.stage').textContent")
     page.ask("document.querySelector('.scenes button').click()")  # a look at (a) doesn't change what the answer plays
+    page.until("document.querySelector('.stage .say span')?.textContent.includes('once you have answered')")
     page.click(".choices button")
     page.until("document.querySelector('.verdict').textContent.startsWith('Watch. S5 has')")
     page.until("document.querySelector('.stage').dataset.playing == 'true'")

@@ -2,7 +2,7 @@
 // The servers tell all of it. Here it is only counted.
 
 import { readsAt } from "./clients.js";
-import { isCommitted, isOutside } from "./state.js";
+import { isCommitted, isConfiguration, isOutside } from "./state.js";
 
 export function isNewestLeader(name, servers) {
   const leaders = Object.values(servers).filter(({ role }) => role === "leader");
@@ -58,7 +58,7 @@ function configurationName({ members, log, start }, state) {
   const servers = state.names.filter((name) => !isOutside(state, name)).map((name) => state.servers[name]);
   const joint = servers.find((server) => server.new_members);
   if (joint) return String(joint.members) === String(members) ? "C_old" : "C_new";
-  const latest = (entries) => entries.findLast(({ text }) => text.startsWith("C "))?.index;
+  const latest = (entries) => entries.findLast(isConfiguration)?.index;
   return servers.some((other) => latest(other.log) > (latest(log) ?? start)) ? "C_old" : "members";
 }
 

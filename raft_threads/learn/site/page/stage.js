@@ -2,7 +2,7 @@
 
 import { html, redraw, svg } from "./drawing.js";
 import { Headline, RUN_HAS_ENDED, UNTIL } from "./headline.js";
-import { columnsToFill, logs } from "./logs.js";
+import { columnsFor, columnsToFill, logs } from "./logs.js";
 import { Player } from "./player.js";
 import { recording as load } from "./recordings.js";
 import { Ring } from "./ring.js";
@@ -243,13 +243,14 @@ export class Stage {
     const { isAtLoss } = clock;
     this.ring.draw(state, time, { chosen: new Set(), detail: 2, still, votes: isAtLoss && lost.lost_property === "Election Safety" });
     const { kind, what, why: reason } = this.headline.words(now);
-    const why = this.isAsking && kind !== "notice" ? "" : reason;
+    const why = this.isAsking && kind !== "notice" ? "The explanations appear once you have answered the question." : reason;
     redraw(say, what + why, () => [html("strong", {}, what), html("span", {}, why)]);
     say.classList.toggle("bad", isAtLoss);
     const few = Math.max(4, Math.min(9, Math.floor((this.logs.clientWidth - BESIDE) / ENTRY)));
     const { isAboutLogs } = clock.story;
     this.logs.classList.toggle("large", isAboutLogs);
-    redraw(this.logs, `${clock.story.count} ${few}`, () => logs(state, new Set(), ...(isAboutLogs ? columnsToFill(this.logs, clock.story, [few, 3 * few]) : [few])));
+    const columns = () => (isAboutLogs ? columnsToFill(this.logs, clock.story, [few, 3 * few]) : columnsFor(clock.story, [few, 3 * few]));
+    redraw(this.logs, `${clock.story.count} ${few}`, () => logs(state, new Set(), ...columns()));
     redraw(this.play, clock.playing, () => (clock.playing ? "Pause" : "Play"));
     for (const button of this.scenes.children) button.setAttribute("aria-pressed", scene?.scene === Number(button.dataset.scene));
     // While it plays, a screen reader would never come to an end.
