@@ -347,6 +347,15 @@ def test_no_box_with_three_keys_covers_the_label_of_a_removed_server(page, url, 
         assert page.ask(COVERED) == [], key
 
 
+def test_the_label_next_to_the_client_stays_outside_the_ring_where_no_message_passes(page: Browser, url: str) -> None:
+    begin(page, url, 900_000, *THREE_WRITES, REMOVALS[0], servers=9)
+    says(page, f"n9 {EXPLANATION}")  # the longest headline leaves the least room
+    for key in ("Shift", "f"):
+        page.press(key)
+        assert box_of(page, "[data-server=n9] .label")["bottom"] < box_of(page, "[data-server=n9] .disc")["top"]
+        assert page.ask(COVERED) == []
+
+
 def test_the_clients_line_names_the_server(page: Browser, url: str) -> None:
     begin(page, url, 1_200_000, REMOVE_N4, [800_000, "add", "n2"])
     assert page.ask("document.querySelector('.clients').textContent") == "clientremove n4 → okadd n6 → ok"
