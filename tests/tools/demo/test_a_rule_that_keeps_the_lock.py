@@ -239,7 +239,7 @@ def test_a_forked_child_may_stop_its_copy_of_the_cluster(demo):
         if not os.fork():
             cluster.stop()
             os._exit(7)
-        print("the child's exit code is", os.waitstatus_to_exitcode(os.wait()[1]))
+        show.stage.line(f"the child's exit code is {os.waitstatus_to_exitcode(os.wait()[1])}")
     """
     with demo("election", code=code) as terminal:
         terminal.end()
