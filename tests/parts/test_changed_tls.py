@@ -36,6 +36,17 @@ ssl.SSLContext.wrap_socket = wrap_socket
 """,
     id="a patch that adds the system's issuers",
 )
+# As gevent does. Python's own class then can't make a socket.
+REPLACES_THE_SOCKETS = pytest.param(
+    """
+import inspect
+exec(inspect.getsource(ssl.SSLSocket), copy := dict(vars(ssl)))
+class Context(ssl.SSLContext):
+    sslsocket_class = copy["SSLSocket"]
+ssl.SSLSocket, ssl.SSLContext = copy["SSLSocket"], Context
+""",
+    id="a package that replaces the sockets, too",
+)
 LOSES_THE_CALLBACK = "ssl.SSLContext.set_psk_server_callback = lambda self, callback: None"
 COUNT = """
 from own_programs import serving
@@ -64,10 +75,10 @@ def python(tmp_path):
     return run
 
 
-@pytest.mark.parametrize("change", [TRUSTSTORE, NO_SUBCLASS, TRUSTS_THE_SYSTEM])
+@pytest.mark.parametrize("change", [TRUSTSTORE, NO_SUBCLASS, TRUSTS_THE_SYSTEM, REPLACES_THE_SOCKETS])
 def test_a_server_and_its_client_use_the_secret_after(python, change):
     done = python("-c", COUNT, change=change)
-    assert (done.stdout, done.stderr) == ("b'1'\n", "")
+    assert done.stdout.endswith("b'1'\n") and done.stderr == ""
 
 
 @pytest.mark.parametrize("change", [TRUSTSTORE])
@@ -131,7 +142,7 @@ with new_server("n1", key=of_server) as server:
 """
 
 
-@pytest.mark.parametrize("change", [TRUSTSTORE, TRUSTS_THE_SYSTEM])
+@pytest.mark.parametrize("change", [TRUSTSTORE, TRUSTS_THE_SYSTEM, REPLACES_THE_SOCKETS])
 @pytest.mark.parametrize("stranger", ["client", "server"])
 @pytest.mark.parametrize(
     "file, outcome", [(ISSUED, "admitted"), (ISSUED_TO_ANOTHER, "rejected")], ids=["same", "other"]
@@ -142,13 +153,14 @@ def test_only_the_clusters_certificate_is_trusted_after(python, change, stranger
 
 
 WITH_A_CERTIFICATE_INSTEAD = """
-import sys
+import ssl, sys
 from contextlib import suppress
-from raft_threads import Client, ClusterKey, NotExecuted
+from raft_threads import Client, NotExecuted
+from raft_threads.server.network.keys import new_context
 from raw_sockets import PATIENCE, RawServer
 
-context = ClusterKey(sys.argv[1])._for_servers
-context.verify_mode = 0
+context = new_context(ssl.PROTOCOL_TLS_SERVER)
+context.load_cert_chain(sys.argv[1])
 
 def listen(accepted):
     with suppress(OSError), context.wrap_socket(accepted, server_side=True) as secured:

@@ -55,6 +55,33 @@ class Updates(Names):
         self.names = list(dict.fromkeys(self.names) | dict.fromkeys(records))
 
 
+class AppendsLines(NamesInOneRecord):
+    def restore(self, records):
+        self.names += records[0].split(b" ")
+
+
+class ReplacesOnlyItsCounter(Updates):
+    count = 0
+
+    def apply(self, command):
+        self.count += 1
+        return super().apply(command)
+
+    def capture(self):
+        return [b"%d" % self.count, *self.names]
+
+    def restore(self, records):
+        self.count = int(records[0])
+        super().restore(records[1:])
+
+
+class StartsWithNames(NamesInOneRecord):
+    """After `restore`, even a new machine's state is in another order."""
+
+    def __init__(self):
+        self.names = [b"c", b"b"]
+
+
 def answer_of_a_follower_that_missed(commands, machine, restarts=False):
     """n3 has the names a and b when it gets the leader's snapshot. Return what it then answers as leader."""
     with SimulatedCluster(state_machine=machine) as cluster:
@@ -83,14 +110,14 @@ def test_a_follower_may_get_the_state_that_it_has_in_another_order(machine):
 
 
 @pytest.mark.parametrize("restarts", [False, True], ids=["at its first restore", "after a restart's restore"])
-@pytest.mark.parametrize("machine", [Appends, Updates])
+@pytest.mark.parametrize("machine", [Appends, Updates, AppendsLines, ReplacesOnlyItsCounter])
 def test_a_restore_that_adds_to_the_state_stops_the_follower(machine, restarts):
     with pytest.raises(StateMachineError, match="restore has kept the old state.*must replace the state.*is intact"):
         answer_of_a_follower_that_missed([b"-a", b"+c"], machine, restarts)
 
 
 @pytest.mark.parametrize("restarts", [False, True])
-@pytest.mark.parametrize("machine", [Names, NamesInOneRecord, RejectsAnEmptySnapshot])
+@pytest.mark.parametrize("machine", [Names, NamesInOneRecord, RejectsAnEmptySnapshot, StartsWithNames])
 def test_a_restore_that_replaces_the_state_passes(machine, restarts):
     assert answer_of_a_follower_that_missed([b"-a", b"+c"], machine, restarts) == b"b c"
 
@@ -144,14 +171,15 @@ class LocksInItsSnapshots(Locks):
         self.items, self.locks = json.loads(records[0])
 
 
-def test_a_subclass_of_the_store_keeps_its_log_if_a_snapshot_would_lack_its_field(tmp_path, caplog):
-    with serving(tmp_path, Locks()) as (server, client):
+@pytest.mark.parametrize("machine", [Locks, type("Locks", (Locks,), {"__slots__": ("locks",)})], ids=["dict", "slots"])
+def test_a_subclass_of_the_store_keeps_its_log_if_a_snapshot_would_lack_its_field(tmp_path, caplog, machine):
+    with serving(tmp_path, machine()) as (server, client):
         client.put("x", "1")
         client.execute(b"alice")
         with pytest.raises(NotExecuted, match="Locks has its own apply.*leaves out locks; write capture and restore"):
             server.node.take_snapshot(PATIENCE)
     assert caplog.text.count("leaves out locks") == 1
-    with serving(tmp_path, Locks()) as (server, client):
+    with serving(tmp_path, machine()) as (server, client):
         assert client.execute(b"bob") == b"alice"
 
 

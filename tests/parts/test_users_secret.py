@@ -25,6 +25,7 @@ from raft_threads import Client, ClusterKey, NotExecuted, Timing
 from raft_threads.learn.clusters.local_cluster import LocalCluster
 from raft_threads.server.network import connection, local_users, users_secret
 from raft_threads.server.network.client_messages import Hello
+from raft_threads.server.network.keys import new_context
 from raft_threads.server.network.rpc_server import CannotListen
 from raft_threads.server.network.users_secret import FILE, UsersSecret
 from raft_threads.server.process.raft_server import KeyValueServer
@@ -272,7 +273,7 @@ def without_psk(home, monkeypatch):
     def lacking(*arguments):
         raise NotImplementedError
 
-    monkeypatch.setattr(ssl.SSLContext, "set_psk_server_callback", lacking)
+    monkeypatch.setattr(type(new_context(ssl.PROTOCOL_TLS_SERVER)), "set_psk_server_callback", lacking)
 
 
 @pytest.mark.parametrize(
