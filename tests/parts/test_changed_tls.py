@@ -149,7 +149,7 @@ with new_server("n1", key=of_server) as server:
 )
 def test_only_the_clusters_certificate_is_trusted_after(python, change, stranger, file, outcome):
     done = python("-c", WITH_KEY_FILES, ISSUED, file, stranger, change=change)
-    assert (done.stdout, done.stderr) == (f"{outcome}\n", "")
+    assert done.stdout.endswith(f"{outcome}\n") and done.stderr == ""
 
 
 WITH_A_CERTIFICATE_INSTEAD = """

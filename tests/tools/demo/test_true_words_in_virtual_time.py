@@ -64,6 +64,20 @@ def test_the_pictures_of_a_cluster_name_such_an_attribute_and_no_other(cluster, 
     assert f"n2: {NAMES_THE_SLIP}" in capsys.readouterr().out and f"n2 {NAMES_THE_SLIP}" in cluster.picture()
 
 
+def test_the_lab_names_such_an_attribute_when_a_property_is_violated(with_the_papers_spelling):
+    program = """
+from raft_threads.learn.lab.run import Run
+from raft_threads.learn.lab.settings import Settings
+run = Run(Settings(servers=3))
+run.go_to(1000)
+run.act("timeout", "n1", "n3")
+run.go_to(100_000)
+print(*[moment["how"] for moment in run.moments.told if "how" in moment])
+run.close()
+"""
+    assert f"n2 {NAMES_THE_SLIP}" in output_of("-c", program, folder=with_the_papers_spelling)
+
+
 def test_show_names_conditions_as_the_table_of_the_threads_page_does(cluster, capsys):
     cluster.elect("n1")
     cluster.put("x", "1")
