@@ -10,6 +10,8 @@ from raft_threads.learn.clusters.servers import NotRunning
 from raft_threads.learn.clusters.waits import NEVER_ELAPSES
 from raft_threads.learn.simulation.chaos import AFTERMATH, PROFILES, Chaos, Target, profile_named
 from raft_threads.learn.simulation.disk import DiskBehaviour
+from raft_threads.learn.simulation.network import CLEAR, Weather
+from raft_threads.learn.simulation.policies import CALM, Tendencies
 from raft_threads.server.network.client_messages import NoResult, QueryFailed
 
 
@@ -19,6 +21,7 @@ class RandomFaults:
     def __init__(self, cluster: Target) -> None:
         self._cluster = cluster
         self._blocks: list[Chaos] = []
+        self._before_all_blocks: tuple[Tendencies, Weather, dict[str, DiskBehaviour]] = CALM, CLEAR, {}
         # For each method that is running, when it will have used half of the cluster's patience.
         self._halfway: list[float] = []
 
@@ -81,8 +84,12 @@ class RandomFaults:
             raise ValueError(f"no server of this cluster times out, so none would replace a crashed leader; {advice}")
         dice = cluster.dice(f"faults from {cluster.scheduler.now_ns}")
         profile = replace(profile_named(name, dice), between_changes=0.0, between_deaths=0.0)
-        tendencies, weather = cluster.scheduler.policy.tendencies, cluster.network.weather
-        behaviours = {server: disk.behaviour for server, disk in cluster.disks.items()}
+        # Copies, so that a pause can tell this block's settings from those of another block with the same profile.
+        profile = replace(profile, tendencies=replace(profile.tendencies), weather=replace(profile.weather))
+        around, weather = list(self._blocks), cluster.network.weather
+        if not around:
+            behaviours = {server: disk.behaviour for server, disk in cluster.disks.items()}
+            self._before_all_blocks = cluster.scheduler.policy.tendencies, weather, behaviours
         chaos = Chaos(cluster, profile, dice)
 
         def repair() -> None:
@@ -90,13 +97,16 @@ class RandomFaults:
             while chaos.faults_in_progress:  # such as a transfer, which would surprise the code after the block
                 cluster.run_for(AFTERMATH)
             self._blocks.remove(chaos)
+            tendencies, cluster.network.weather, behaviours = self._before_all_blocks
             cluster.scheduler.policy.become(tendencies)
-            cluster.network.weather = weather
             for server, disk in cluster.disks.items():
                 disk.behaviour = behaviours.get(server, DiskBehaviour())
+            if self._blocks:  # blocks may be nested, or overlap in two threads
+                self._blocks[-1].set_up()
+            if self._blocks == around:  # the scenario may have set this weather in the outer block
+                cluster.network.weather = weather
 
         self._blocks.append(chaos)
-        cluster.scheduler.policy.become(profile.tendencies)
         chaos.start()
         chaos.pause_while(self._a_method_is_late)
         try:

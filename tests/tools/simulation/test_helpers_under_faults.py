@@ -1,5 +1,6 @@
 """On sound servers, the methods of a scenario work under the faults of each profile (docs/simulation.md)."""
 
+import io
 import random
 from contextlib import suppress
 from dataclasses import replace
@@ -11,9 +12,11 @@ from raft_threads.learn.clusters.servers import NotRunning
 from raft_threads.learn.simulation import chaos
 from raft_threads.learn.simulation.chaos import PROFILES, Chaos
 from raft_threads.learn.simulation.cluster import SimulatedCluster
+from raft_threads.learn.simulation.network import Weather
 from raft_threads.messages import TimeoutNow
 from raft_threads.server.events import events
 from raft_threads.server.events.environment import links_between
+from raft_threads.server.events.trace import TraceWriter, read_trace
 from raft_threads.server.options import Options
 from raft_threads.state import Role
 
@@ -239,6 +242,83 @@ def test_a_cluster_that_makes_no_progress_without_faults_either_still_fails_and_
         with pytest.raises(TimeoutError):
             led.elect("n2")
         assert crashes_in(led, 10)
+
+
+def make_a_method_late(cluster):
+    cluster.patience = 2
+    with pytest.raises(TimeoutError):
+        cluster.keep_trying(lambda attempt: cluster.run_until(lambda: False, "never", attempt.timeout))
+    cluster.run_for(1)
+
+
+def test_a_pause_leaves_the_weather_that_the_scenario_has_set_in_the_block(led):
+    led.patience = 4
+    with led.faults():
+        weather = led.network.weather = Weather(loss=1.0)
+        with pytest.raises((OutcomeUnknown, TimeoutError)):
+            led.put("x", "2")
+        led.run_for(1)
+        assert led.network.weather is weather
+    assert led.network.weather == Weather()
+
+
+def test_a_pause_and_its_end_are_events_in_a_trace_that_can_be_drawn_and_checked(say, tmp_path):
+    lines, servers = io.StringIO(), ["n1", "n2", "n3"]
+    with SimulatedCluster(timing=Timing(), trace=TraceWriter(lines, servers)) as cluster, cluster.faults():
+        make_a_method_late(cluster)
+    (tmp_path / "paused.trace").write_bytes(lines.getvalue().encode())
+    records = read_trace(tmp_path / "paused.trace").records
+    paused, resumed = (record for record in records if type(record).__name__.startswith("Faults"))
+    assert (type(paused).__name__, type(resumed).__name__) == ("FaultsPaused", "FaultsResumed")
+    assert 1 <= paused.when < 2 <= resumed.when
+    commands = ["check-trace paused.trace", "diagram paused.trace", "diagram paused.trace --text"]
+    assert [say(command).code for command in commands] == [0, 0, 0]
+
+
+def settings_of(cluster):
+    return cluster.network.weather, cluster.scheduler.policy.tendencies, cluster.disks["n1"].behaviour
+
+
+def test_after_a_pause_the_inner_of_two_blocks_has_its_settings_again(led, no_fault_comes):
+    with led.faults():
+        led.run_for(0.01)  # the outer block then notices the end of the pause later or sooner, by chance
+        for _ in range(5):
+            with led.faults("mixed"):
+                inner = settings_of(led)
+                make_a_method_late(led)
+                assert settings_of(led) == inner
+
+
+def test_a_block_that_begins_during_a_pause_does_not_leave_the_outer_one_calm(led, no_fault_comes):
+    with led.faults():
+        outer, late = settings_of(led), led.begin(lambda: make_a_method_late(led))
+        led.run_for(1.5)
+        with led.faults("mixed"):
+            late.result()
+        led.run_for(1)
+        assert settings_of(led) == outer
+
+
+def test_an_inner_block_restores_the_weather_that_the_scenario_has_set_in_the_outer_one(led, no_fault_comes):
+    with led.faults():
+        weather = led.network.weather = Weather(loss=0.5)
+        with led.faults():
+            pass
+        assert led.network.weather is weather
+
+
+def test_of_two_blocks_that_overlap_the_later_one_keeps_its_settings_and_then_restores_the_first(led, no_fault_comes):
+    def first_block():
+        with led.faults():
+            led.run_for(1)
+
+    before, first = settings_of(led), led.begin(first_block)
+    led.run_for(0.5)
+    with led.faults("mixed"):
+        later = settings_of(led)
+        first.result()
+        assert settings_of(led) == later
+    assert settings_of(led) == before
 
 
 def test_a_short_timeout_does_not_pause_the_faults(led):
