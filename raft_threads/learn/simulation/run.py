@@ -5,15 +5,16 @@ import time
 import traceback
 from bdb import BdbQuit
 from collections.abc import Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from functools import partial
-from itertools import takewhile
+from itertools import groupby, takewhile
 from pathlib import Path
 from typing import Any
 
 import raft_threads
 from raft_threads.cli.hints import hint
 from raft_threads.learn.checks.properties import STATEMENTS, InvariantViolation
+from raft_threads.learn.simulation import scheduler
 from raft_threads.learn.simulation.aimed import AIMED, AIMED_SECONDS, Rounds, draw_aimed_profile, draw_state_machine
 from raft_threads.learn.simulation.chaos import Chaos, profile_named
 from raft_threads.learn.simulation.client_history import NotLinearizable, RejectedButExecuted
@@ -86,7 +87,7 @@ class Result:
 class Simulation:
     """The cluster of a plan. Observers and checks don't change a run, so a report can replay it with other ones."""
 
-    def __init__(self, plan: Plan, trace: Writable | None = None) -> None:
+    def __init__(self, plan: Plan, trace: Writable | None = None, all_checks: bool = False) -> None:
         self.plan = plan
         self._dice = dice = random.Random(f"{plan.seed} profile")
         self.profile = profile = (
@@ -104,7 +105,7 @@ class Simulation:
             tendencies=profile.tendencies,
             trace=TraceWriter(trace, names, plan.facts()) if trace is not None else None,
             remember=False,
-            properties_only=plan.properties_only,
+            properties_only=plan.properties_only and not all_checks,
         )
         cluster.scheduler.describe = partial(describe_threads, cluster.scheduler, with_main=False)
         self.stuck_leaders = StuckLeaders(cluster)
@@ -127,7 +128,7 @@ class Simulation:
                 else:
                     cluster.run_for(plan.seconds)
                 self._chaos.stop()
-                check_recovery(cluster, workload, plan.properties_only)
+                check_recovery(cluster, workload, self._chaos, only_one_missing=plan.properties_only)
             self.operations = len(workload.history.operations())
             workload.history.check()
         except BdbQuit:  # `q` at a breakpoint is no failure of the seed
@@ -172,10 +173,16 @@ def evidence_of(failure: Exception, simulation: Simulation) -> Sequence[str]:
 
 
 def _where_it_was_raised(failure: Exception) -> list[str]:
-    """Return the innermost lines of an exception of a rule or a server. Those of our own checks would say nothing."""
+    """Return the innermost lines of an exception of a rule or a server. Those of our own checks would say nothing.
+
+    A wrong argument, such as None for a timeout, fails in a simulated part, so we name that part's callers.
+    """
     package = Path(raft_threads.__file__).parent
     frames = [each for each in traceback.extract_tb(failure.__traceback__) if package in Path(each.filename).parents]
-    of_the_server = list(takewhile(lambda each: package / "learn" not in Path(each.filename).parents, frames[::-1]))
+    # The scheduler raises a thread's exception again in main, whose lines have nothing to do with it.
+    of_the_thread = takewhile(lambda each: each.filename != scheduler.__file__, frames[::-1])
+    parts = groupby(of_the_thread, lambda each: package / "learn" in Path(each.filename).parents)
+    of_the_server = next((list(part) for is_simulator, part in parts if not is_simulator), [])
     places = map(describe_place, [] if isinstance(failure, SafetyViolation) else of_the_server[:DEEPEST])
     return [f"{'called from' if depth else 'raised at'} {place}" for depth, place in enumerate(places)]
 
@@ -204,7 +211,7 @@ def what_was_let_pass(plan: Plan, failure: Exception) -> list[str]:
 
 def first_departure(plan: Plan) -> list[str]:
     """Return lines on where the run fails with all checks, if that is a departure."""
-    strict = Simulation(replace(plan, properties_only=False))
+    strict = Simulation(plan, all_checks=True)
     failure = strict.play()
     if failure is None or not is_departure(failure):
         return []

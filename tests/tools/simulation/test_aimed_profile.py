@@ -172,7 +172,7 @@ def test_a_commit_index_beyond_the_log_is_reported_with_the_thread_that_never_re
 def test_the_clients_of_other_profiles_are_named_as_on_the_network():
     wrong = Edit("state_machine.KeyValueStore.query", "self.items.get(", "{}.get(")
     with wrong.in_place(), pytest.MonkeyPatch.context() as patch:
-        patch.setattr("raft_threads.learn.simulation.recovery.check_read_after_restart", lambda cluster: None)
+        patch.setattr("raft_threads.learn.simulation.recovery._check_read", lambda *read: None)  # it would come first
         report = run(Plan(0, 3, 1, "hostile")).report
     assert re.search(r"^  client-\d+ got the last answer from n\d \(", report, re.MULTILINE), report
 

@@ -100,8 +100,8 @@ def test_the_option_is_not_for_a_one_file_server(say):
 # Other variants
 
 HARMLESS = {
-    "all servers must store an entry": Edit(
-        *MAJORITY, "min(state.match_index[each] for each in state.configuration.servers)"
+    "a leader commits only every second entry, and the last one": Edit(
+        *MAJORITY, f"(n := {MAJORITY[1]}) - (n % 2 and n < state.log.last_index)"
     ),
     "a candidate accepts entries": SAFE["a candidate accepts entries without giving up its election"],
     "a leader keeps its votes": Edit("election.become_leader", "    state.votes = {}\n", ""),
