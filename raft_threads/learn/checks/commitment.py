@@ -116,6 +116,8 @@ class Commitment:
             facts.wrong(COMMITMENT, text, behind[0], now, "F2.AllServers.2", "F2.Leaders.4")
         else:
             text += f"which only {listed(sorted(storing))} {'store' if len(storing) > 1 else 'stores'}"
+            if facts.sets_of(now) != facts.sets:  # the members are not simply all servers
+                text += f", but it needs {facts.majority_in_words(now)}"
             facts.wrong(COMMITMENT, text, without[0] if without else before, now, "F2.Leaders.4", "F2.Leaders.3.1")
         facts.doubt_minority(now, storing, lambda later: self._stored(later, entry, now))
 

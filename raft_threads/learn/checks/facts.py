@@ -5,6 +5,7 @@ from collections.abc import Callable, Collection, Iterable
 from typing import NamedTuple
 
 from raft_threads.learn.checks.states import Entry, ServerState, Sets
+from raft_threads.server.events.sentences import listed
 
 
 class Finding(NamedTuple):
@@ -124,6 +125,10 @@ class Facts:
         """Return whether `agreeing` are a majority of each set."""
         together = set(agreeing)
         return all(2 * len(members & together) > len(members) for members in self.sets_of(state))
+
+    def majority_in_words(self, state: ServerState) -> str:
+        """Return what `state` needs, such as "a majority of n1, n2 and n3"."""
+        return ", and ".join(f"a majority of {listed(sorted(members))}" for members in self.sets_of(state))
 
     def doubt_minority(
         self,

@@ -4,9 +4,10 @@ import random
 import re
 
 import pytest
-from edited_rules import FLEXIBLE_QUORUMS, MAJORITY, OUR_TERM, SAFE, Edit
+from edited_rules import FLEXIBLE_QUORUMS, MAJORITY, OUR_TERM, SAFE, WRONG, Edit
 
-from raft_threads import NotExecuted, NotLeader
+from raft_threads import NotExecuted, NotLeader, election, replication
+from raft_threads.learn.checks.properties import InvariantViolation
 from raft_threads.learn.simulation import stuck_leaders
 from raft_threads.learn.simulation.aimed import AIMED_SECONDS, draw_aimed_profile
 from raft_threads.learn.simulation.client_history import ClientHistory, NotLinearizable
@@ -104,6 +105,92 @@ def test_the_report_of_a_variant_names_the_last_departure_about_the_lost_entry_a
     assert re.search(rf"Entry {entry} was first committed by n\d, at \S+ s. It was then on disk at n\d", report)
     assert re.search(rf"concerns this entry, .*\n   Commitment: n\d commits entry {entry}, which only", report), report
     assert "first departed" not in report
+
+
+def let_voters_hand_over_their_logs(monkeypatch, compares_with_its_request):
+    """Let a voter with a better log vote anyway. The candidate adopts that log, if it is better than its own."""
+    logs, is_up_to_date = {}, election.is_at_least_as_up_to_date
+    vote, count = election.handle_request_vote, election.handle_request_vote_reply
+
+    def vote_and_hand_over(state, request):
+        logs.setdefault((state.id, request), state.log.all_entries())
+        return vote(state, request)
+
+    def adopt_and_count(state, peer, request, reply):
+        entries = [entry for entry in logs.get((peer, request), ()) if entry.index > state.commit_index]
+        ours = request if compares_with_its_request else election.vote_request(state)
+        if entries and reply.vote_granted and election.answers_our_candidacy(state, request, reply):
+            if (entries[-1].term, entries[-1].index) > (ours.last_log_term, ours.last_log_index):
+                replication.delete_conflicting_entries(state.log, entries)
+                replication.append_new_entries(state.log, entries)
+        count(state, peer, request, reply)
+
+    def has_all_entries_or_no_better_log(log, *last):
+        return log.start.last_included_index == 0 or is_up_to_date(log, *last)
+
+    monkeypatch.setattr(election, "is_at_least_as_up_to_date", has_all_entries_or_no_better_log)
+    monkeypatch.setattr(election, "handle_request_vote", vote_and_hand_over)
+    monkeypatch.setattr(election, "handle_request_vote_reply", adopt_and_count)
+
+
+def test_a_mistake_that_needs_an_election_among_three_different_logs_is_found(monkeypatch):
+    """Fig. 7: the candidate adopts a committed entry, and then an abandoned one in its place."""
+
+    def result_of(seed, is_wrong):
+        with monkeypatch.context() as patch:
+            let_voters_hand_over_their_logs(patch, compares_with_its_request=is_wrong)
+            return run(Plan(seed, 5, AIMED_SECONDS, "aimed", properties_only=True))
+
+    failed = next(result for seed in range(60) if (result := result_of(seed, is_wrong=True)).failure)
+    assert failed.failure == "Leader Completeness" and result_of(failed.plan.seed, is_wrong=False).failure is None
+
+
+# Majorities of the wrong servers
+
+
+def begin_to_replace_n2_and_n3(cluster):
+    cluster.elect("n1")
+    cluster.put("x", "1")
+    cluster.begin_change("n1", "n4", "n5", via="n1")
+    cluster.run_until(lambda: cluster.state("n1").configuration.is_joint, "n1 has appended C_old,new")
+    cluster.connect_only("n1", "n2")
+
+
+@pytest.mark.parametrize(
+    "edit, wrong",
+    [
+        (WRONG["a majority of either configuration elects"], "leads term 2 with votes from only n1 and n2"),
+        (WRONG["a majority of C_old alone commits"], "which only n1 and n2 store"),
+    ],
+)
+def test_a_server_that_counts_among_the_old_members_is_told_the_members_that_it_had_to_count(edit, wrong):
+    needs = "but it needs a majority of n1, n2 and n3, and a majority of n1, n4 and n5"
+    with edit.in_place(), pytest.raises(InvariantViolation, match=f"{wrong}, {needs}"):
+        with SimulatedCluster(["n1", "n2", "n3", "n4", "n5"], bootstrap=["n1", "n2", "n3"]) as cluster:
+            begin_to_replace_n2_and_n3(cluster)
+            cluster.run_for(0.1)
+            cluster.elect("n2")
+
+
+# Exceptions
+
+
+def test_a_wrong_argument_that_fails_in_a_simulated_part_is_reported_with_the_line_that_passed_it():
+    with Edit("server.peer_thread.exchange", "request, timeout)", "request, None)").in_place():
+        failed = first_failure(range(1))
+    assert failed.failure == "TypeError"
+    assert re.search(r"raised at peer_thread.py:\d+ in exchange: .*\n +called from peer_thread.py", failed.report)
+
+
+def test_a_failed_check_is_not_reported_with_the_line_at_which_the_last_client_waits(monkeypatch):
+    propose = Node.propose_in_session
+
+    def propose_without_the_lock(node, *arguments):
+        return node.state.role and propose(node, *arguments)
+
+    monkeypatch.setattr(Node, "propose_in_session", propose_without_the_lock)
+    failed = first_failure(WITHOUT_OTHER_CLIENTS[:1])
+    assert failed.failure == "WithoutTheLock" and "raised at" not in failed.report, failed.report
 
 
 # Leaders that get nowhere

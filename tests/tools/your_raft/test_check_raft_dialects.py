@@ -137,7 +137,8 @@ def test_messages_alone_show_a_leader_that_did_not_step_down(record: Record) -> 
 def test_of_two_leaders_the_one_that_counted_a_vote_twice_is_the_cause(record: Record) -> None:
     for server, role, vote in (("n3", "follower", "n1"), ("n1", "leader", "n1"), ("n2", "leader", "n2")):
         prints(record, server, 1, role, vote)
-    assert record.verdicts()[0].findings[0].sentence == "n2 leads term 1 with votes from only n2"
+    cause = "n2 leads term 1 with votes from only n2, but it needs a majority of n1, n2 and n3"
+    assert record.verdicts()[0].findings[0].sentence == cause
 
 
 def test_a_reply_that_is_counted_twice_is_the_cause_of_the_commit_that_follows(record: Record) -> None:
