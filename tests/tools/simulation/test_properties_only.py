@@ -46,6 +46,7 @@ def commands_of_the_page():
 
 
 @pytest.mark.soak
+@pytest.mark.timeout(1800)
 def test_the_safe_variant_of_the_page_passes_both_commands(say):
     with flexible_quorums(elect=4):
         assert [say(command).code for command in commands_of_the_page()] == [0, 0]
