@@ -220,6 +220,7 @@ NO_PROGRESS = {
 }
 
 
+@pytest.mark.timeout(300)
 @pytest.mark.parametrize("faults", NO_PROGRESS)
 @pytest.mark.parametrize("call", [lambda cluster: cluster.put("x", "2"), lambda cluster: cluster.elect("n2")])
 def test_faults_that_allow_no_progress_pause_until_the_method_has_its_result(led, monkeypatch, faults, call):
