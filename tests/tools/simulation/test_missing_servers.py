@@ -10,6 +10,7 @@ from raft_threads import reads
 from raft_threads.learn.simulation import recovery
 from raft_threads.learn.simulation.cluster import SimulatedCluster
 from raft_threads.learn.simulation.run import Plan, run
+from raft_threads.learn.simulation.workload import Workload
 from raft_threads.server import redirect
 from raft_threads.server.election_thread import ElectionThread
 from raft_threads.server.node import Node
@@ -106,7 +107,13 @@ def test_a_variant_that_needs_every_server_is_told_that_it_cannot_survive_one_cr
         "election.become_leader_if_elected", "state.configuration.is_majority(voters)", "len(voters) == 3"
     ).in_place():
         failed = first_failure(servers=3, properties_only=properties_only)
-    assert ONE_CRASH in failed.report and not failed.is_departure
+    assert f"cluster of n1, n2 and n3 {ONE_CRASH}" in failed.report and not failed.is_departure
+
+
+def test_a_seed_ends_although_a_client_never_does(monkeypatch):
+    monkeypatch.setattr(SimulatedCluster, "patience", 5.0)
+    monkeypatch.setattr(Workload, "is_running", lambda workload: workload._cluster.now < 60 or pytest.fail("it hangs"))
+    assert next(results()).failure is None
 
 
 def test_a_variant_that_needs_four_of_five_servers_fails_only_without_the_option():
