@@ -318,6 +318,36 @@ def test_a_server_that_an_old_leader_may_still_add_is_not_stopped_for_good() -> 
         assert "n6" not in run.cluster.running
 
 
+# After a restart
+
+
+@pytest.mark.parametrize(
+    ("change", "server", "votes"),
+    [(REMOVE_N4, "n1", "votes: 1 of 4"), ([400_000, "join", "n2"], "n6", "votes: 1 of 6")],
+    ids=["a first member", "a newcomer"],
+)
+@pytest.mark.parametrize("snapshot", [False, True], ids=["in the log", "in the snapshot"])
+def test_a_restarted_server_counts_votes_by_its_latest_configuration(
+    page, url, change, server, votes, snapshot
+) -> None:
+    compacts = [[700_000, "snapshot", server]] * snapshot
+    acts = [[time, act, server] for time, act in ((800_000, "crash"), (801_000, "restart"), (802_000, "timeout"))]
+    begin(page, url, 803_000, change, *compacts, *acts)
+    assert votes in labels(page)[server]
+
+
+def test_an_old_configuration_whose_servers_have_all_left_the_picture_has_no_band(page: Browser, url: str) -> None:
+    page.open(f"{url}picture.css")
+    band = """(async () => {
+      const { Ring, svg } = { ...(await import('/ring.js')), ...(await import('/drawing.js')) };
+      const ring = new Ring({}, document.body.appendChild(svg('svg', { width: 700, height: 500 })));
+      ring.place(['n4', 'n5']);
+      const council = ring.council({ name: 'C_old', set: ['n1'], agree: [] }, [50, 0], undefined, { x: 0, y: 0 });
+      return council.firstChild.getAttribute('d');
+    })()"""
+    assert page.ask(band) == ""
+
+
 # The picture during a change
 
 
