@@ -19,7 +19,8 @@ from raft_threads.server.network.addresses import format_cluster
 ISSUED, ISSUED_TO_ANOTHER = (ROOT / "tests/helpers/keys" / f"{name}.pem" for name in ("issued", "issued_to_another"))
 CANNOT_TELL_USERS = "import socket, ssl; vars(socket).pop('AF_NETLINK', None)\n"
 TRUSTSTORE = pytest.param(
-    "from pip._vendor import truststore; truststore.inject_into_ssl()",
+    # truststore asks for the system's name. Wine aborts in WMI, and `platform` can do without that.
+    "import sys; sys.modules['_wmi'] = None; from pip._vendor import truststore; truststore.inject_into_ssl()",
     marks=pytest.mark.skipif(find_spec("pip") is None, reason="this Python has no pip"),
     id="truststore",
 )
