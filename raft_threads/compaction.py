@@ -9,10 +9,15 @@ the bytes.
 Chapter: docs/companion/7-log-compaction.md.
 """
 
+from operator import attrgetter
+
 from raft_threads import election, replication
 from raft_threads.log import SnapshotMetadata
 from raft_threads.messages import InstallSnapshot, InstallSnapshotReply
 from raft_threads.state import IncomingSnapshot, Role, State
+
+# The fields that tell one leader's snapshot from another. An InstallSnapshot and an IncomingSnapshot both have them.
+_which_snapshot = attrgetter("term", "leader_id", "last_included_index", "last_included_term")
 
 # Our own snapshots (Fig. 12)
 
@@ -147,12 +152,7 @@ def belongs_to(incoming: IncomingSnapshot | None, request: InstallSnapshot) -> b
 
     Another leader's snapshot may have different bytes, even if it ends with the same entry.
     """
-    return incoming is not None and (
-        incoming.term,
-        incoming.leader_id,
-        incoming.last_included_index,
-        incoming.last_included_term,
-    ) == (request.term, request.leader_id, request.last_included_index, request.last_included_term)
+    return incoming is not None and _which_snapshot(incoming) == _which_snapshot(request)
 
 
 def bytes_stored(state: State, request: InstallSnapshot) -> int:

@@ -133,10 +133,10 @@ class SnapshotReceiver:
             if self._errors.is_new(damage, monitor.now()):
                 logger.error("%s: %s", state.id, damage)
             return InstallSnapshotReply(request.term, bytes_stored=0)
-        compaction.stop_receiving(state, request)
         if metadata is not None:
             self._disk.snapshot_bytes = size_bytes
             retained = compaction.install_snapshot(state, metadata)
             monitor.emitter.emit_snapshot(metadata, retained=retained)
-            monitor.react()
+        compaction.stop_receiving(state, request)
+        monitor.react()
         return InstallSnapshotReply(request.term)

@@ -12,10 +12,12 @@ from recording import Recorded, is_debugged
 
 from raft_threads import NotLeader
 from raft_threads.learn.simulation.debuggers import known_at_every_prompt
+from raft_threads.log import REGISTER
+from raft_threads.server.options import Options
 from raft_threads.state import Role
-from raft_threads.state_machine import get_command, put_command
+from raft_threads.state_machine import get_command, increment_command, put_command
 
-X_IS_1, GET_X = put_command("x", "1"), get_command("x")
+X_IS_1, GET_X, ADD_1_TO_X = put_command("x", "1"), get_command("x"), increment_command("x")
 OK = b'{"ok":true}'
 
 
@@ -180,7 +182,7 @@ def test_a_crash(cluster):
     assert n2.last_applied == 2
 
 
-# §6: membership changes. n4 replaces n1.
+# §6: membership changes
 
 
 @pytest.mark.after_section_5
@@ -233,6 +235,32 @@ def test_a_leader_crashes_during_joint_consensus(cluster):
     assert (n2.commit_index, n2.configuration.servers) == (4, ("n2", "n3", "n4"))
 
 
+@pytest.mark.after_section_5
+@pytest.mark.usefixtures("n1_has_appended_a_c_new_without_itself")
+def test_a_leader_that_is_not_in_c_new_steps_down(cluster):
+    """C_new is n2 n3 n4. n1 leads until that entry is committed, but it doesn't count itself."""
+    n1 = cluster.state("n1")
+    cluster.turn("n1/peer-n2")
+    # n1 and n2 store entry 3. But n1 is not in C_new, so that is only one server of three.
+    assert (n1.commit_index, n1.role) == (2, Role.LEADER)
+    cluster.turn("n1/peer-n4")
+    # n2 and n4 are a majority of C_new. They can now elect a leader without n1.
+    assert (n1.commit_index, n1.role) == (3, Role.FOLLOWER)
+
+
+@pytest.mark.after_section_5
+@pytest.mark.usefixtures("n3_was_removed_and_gets_no_heartbeats")
+def test_a_removed_server_is_ignored(cluster):
+    """C_new is n1 n2. n3 never got that entry, and hears from no leader. So it runs for election."""
+    cluster.turn("n3/election-timer")
+    # Term 2 would depose n1 (§5.1). But n2 has just heard from n1, so it neither votes nor adopts that term.
+    cluster.turn("n3/peer-n2")
+    # A leader does the same, as long as a majority answers it.
+    cluster.turn("n3/peer-n1")
+    assert [cluster.state(server).current_term for server in ("n1", "n2", "n3")] == [1, 1, 2]
+    assert cluster.state("n1").role is Role.LEADER
+
+
 # §7: log compaction
 
 
@@ -253,7 +281,66 @@ def test_install_snapshot(cluster):
     assert (cluster.state("n3").last_applied, cluster.state("n1").match_index["n3"]) == (2, 2)
 
 
+@pytest.mark.after_section_5
+@pytest.mark.usefixtures("n1_has_compacted_an_entry_that_n3_seems_to_lack")
+def test_a_snapshot_comes_in_chunks_and_later_entries_are_retained(cluster):
+    """n3 has entries 2 and 3, but its reply was lost. So n1 sends it a snapshot up to entry 2, in three chunks."""
+    # Each reply says how many bytes n3 has, and the next chunk begins there.
+    cluster.turn("n1/peer-n3")
+    cluster.turn("n1/peer-n3")
+    assert cluster.state("n3").incoming.bytes_stored == 160
+    # n3's entry 2 has the same term as the snapshot's last entry, so n3 retains what follows it (Fig. 13, rule 6).
+    cluster.turn("n1/peer-n3")
+    # n3 has acknowledged entry 3, and can't know that the reply was lost. n1 might have committed that entry.
+    assert [entry.index for entry in cluster.log_of("n3")] == [3]
+
+
 # §8: clients
+
+
+@pytest.mark.after_section_5
+@pytest.mark.usefixtures("n1_leads")
+def test_a_follower_redirects_a_client(cluster):
+    """A client doesn't know the leader, and tries n2. n2 knows it from n1's AppendEntries, which carry leader_id."""
+    with pytest.raises(NotLeader) as rejection:
+        cluster.node("n2").submit(X_IS_1)
+    assert rejection.value.leader_id == "n1"
+    # n2 has appended nothing, so the client can safely send the command again.
+    cluster.node("n1").submit(X_IS_1)
+    assert (cluster.terms_of("n1"), cluster.terms_of("n2")) == ([1, 1], [1])
+
+
+@pytest.mark.after_section_5
+@pytest.mark.usefixtures("n2_leads_after_the_reply_to_a_command_was_lost")
+def test_a_command_that_is_sent_again_is_executed_once(cluster):
+    """n1 executed command #1, but crashed before its reply arrived. The client sends #1 again, to the new leader n2."""
+    # The session's id is 2, the index of the entry that opened it. n2 appends the command like any other.
+    retry = cluster.submit_in_session("n2", session=2, number=1, command=ADD_1_TO_X)
+    cluster.turn("n2/disk")
+    cluster.turn("n2/peer-n3")
+    # n2 has applied entry 3, so its session remembers the reply to #1. Entry 5 gets that reply, and x stays 1.
+    cluster.turn("n2/apply")
+    assert cluster.node("n2").result_of(retry, timeout=0) == b'{"ok":true,"value":"1"}'
+    assert cluster.node("n2").state_machine.items == {"x": "1"}
+
+
+@pytest.mark.after_section_5
+@pytest.mark.usefixtures("n2_leads_but_does_not_know_that_a_write_is_committed")
+def test_a_new_leader_holds_a_read_back_until_its_no_op_is_committed(cluster):
+    """n1 told a client that x is 1, and crashed. n2 has that entry, but its commit_index is still 1."""
+    # commit_index is from an earlier term, so it may be too low. The read waits for entry 3, the no-op.
+    read = cluster.node("n2")._begin_read(GET_X)
+    # n3 lacks entry 2, and rejects the request. But it accepts term 2, and that confirms that n2 leads.
+    cluster.turn("n2/peer-n3")
+    # If n2 answered now, it would say that x has no value.
+    with pytest.raises(NothingToDo):
+        cluster.turn("n2/apply")
+
+    # Committing the no-op also commits entry 2. n2 applies both entries, and then answers.
+    cluster.turn("n2/peer-n3")
+    cluster.turn("n2/apply")
+    cluster.turn("n2/apply")
+    assert read.wait(timeout=0) == b'{"ok":true,"value":"1"}'
 
 
 @pytest.mark.usefixtures("n1_leads")
@@ -269,17 +356,22 @@ def test_a_read(cluster):
     assert read.wait(timeout=0) == b'{"ok":true,"value":null}'
 
 
-@pytest.mark.usefixtures("n1_leads")
+@pytest.mark.usefixtures("n2_has_been_elected_without_n1")
 def test_a_deposed_leader_learns_of_it_before_it_answers_a_read(cluster):
     """n1 doesn't know that n2 leads term 2. The reply to its heartbeat tells it."""
-    # n1 is slow, and sends no heartbeats.
-    elect(cluster, "n2", voter="n3")
-
     # If n1 answered at once, it would miss any write that n2 has committed in the meantime.
     read = cluster.node("n1")._begin_read(GET_X)
     cluster.turn("n1/peer-n3")
     with pytest.raises(NotLeader):
         read.wait(timeout=0)
+
+
+# Where the tests begin
+
+
+def turns(cluster, threads):
+    for thread in threads.split():
+        cluster.turn(thread)
 
 
 def elect(cluster, candidate, voter):
@@ -301,11 +393,9 @@ def cluster(pytestconfig):
 def n1_leads(cluster):
     """Elect n1, and let all servers learn that its no-op is committed, and apply it."""
     elect(cluster, "n1", voter="n2")
-    for thread in ("n1/disk", "n1/peer-n2", "n1/peer-n3", "n1/disk"):
-        cluster.turn(thread)
+    turns(cluster, "n1/disk n1/peer-n2 n1/peer-n3 n1/disk")
     cluster.now += 0.050
-    for thread in ("n1/peer-n2", "n1/peer-n3", "n1/apply", "n2/apply", "n3/apply"):
-        cluster.turn(thread)
+    turns(cluster, "n1/peer-n2 n1/peer-n3 n1/apply n2/apply n3/apply")
 
 
 @pytest.fixture
@@ -313,12 +403,65 @@ def n1_is_halfway_through_a_change(cluster, n1_leads):
     """Let n4 catch up, so that n1 appends C_old,new. Only n4 and n2 store it, and they are not a majority of C_old."""
     cluster.start_new("n4")
     cluster.change_members("n1", ["n2", "n3", "n4"])
-    for thread in ("n1/peer-n4", "n1/peer-n4", "n1/peer-n4", "n1/peer-n2"):
-        cluster.turn(thread)
+    turns(cluster, "n1/peer-n4 n1/peer-n4 n1/peer-n4 n1/peer-n2")
+
+
+@pytest.fixture
+def n1_has_appended_a_c_new_without_itself(cluster, n1_is_halfway_through_a_change):
+    """Commit C_old,new, so that n1 appends C_new, and let n1 save both."""
+    turns(cluster, "n1/disk n1/disk n1/apply")
+
+
+@pytest.fixture
+def n3_was_removed_and_gets_no_heartbeats(cluster, n1_leads):
+    """Change the cluster to n1 and n2. Then let n3's election timeout elapse, 20 ms after n2's last heartbeat."""
+    cluster.change_members("n1", ["n1", "n2"])
+    turns(cluster, "n1/disk n1/peer-n3 n1/peer-n2 n1/disk n1/peer-n2 n1/apply")
+    cluster.now = cluster.node("n3").election.deadline - 0.020
+    turns(cluster, "n1/peer-n2 n2/apply")
+    cluster.wait_for_timeout_of("n3")
 
 
 @pytest.fixture
 def n1_has_applied_a_write_that_n3_lacks(cluster, n1_leads):
     cluster.node("n1").submit(X_IS_1)
-    for thread in ("n1/disk", "n1/peer-n2", "n1/apply"):
-        cluster.turn(thread)
+    turns(cluster, "n1/disk n1/peer-n2 n1/apply")
+
+
+@pytest.fixture
+def n1_has_compacted_an_entry_that_n3_seems_to_lack(cluster, n1_leads):
+    """Send n3 entries 2 and 3 before either is committed, and lose its reply. Commit entry 2, and take a snapshot."""
+    n1 = cluster.node("n1")
+    n1.monitor.options = Options(max_chunk_bytes=80)
+    n1.submit(X_IS_1)
+    cluster.turn("n1/peer-n2")
+    n1.submit(put_command("y", "2"))
+    cluster.lose_next_reply()
+    turns(cluster, "n1/peer-n3 n1/disk n1/apply")
+    cluster.ask_for_snapshot("n1")
+    turns(cluster, "n1/apply n1/snapshot")
+    cluster.now += 0.050
+
+
+@pytest.fixture
+def n2_leads_after_the_reply_to_a_command_was_lost(cluster, n1_leads):
+    """Open a session, and let n1 execute its first command. n1 crashes, and n2 commits and applies its whole log."""
+    cluster.node("n1")._submit(REGISTER, b"")
+    cluster.submit_in_session("n1", session=2, number=1, command=ADD_1_TO_X)
+    turns(cluster, "n1/disk n1/peer-n2 n1/peer-n3 n1/apply")
+    cluster.crash("n1")
+    elect(cluster, "n2", voter="n3")
+    turns(cluster, "n2/disk n2/peer-n3 n2/apply n3/apply")
+
+
+@pytest.fixture
+def n2_leads_but_does_not_know_that_a_write_is_committed(cluster, n1_has_applied_a_write_that_n3_lacks):
+    cluster.crash("n1")
+    elect(cluster, "n2", voter="n3")
+    cluster.turn("n2/disk")
+
+
+@pytest.fixture
+def n2_has_been_elected_without_n1(cluster, n1_leads):
+    """n1 is slow, and sends no heartbeats."""
+    elect(cluster, "n2", voter="n3")

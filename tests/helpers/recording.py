@@ -7,6 +7,7 @@ from functools import partial
 from by_hand import ByHand, NothingToDo, as_in_the_paper
 from transcript import GLUE, Transcript
 
+from raft_threads import NotLeader
 from raft_threads.learn.diagrams.log_drawing import draw_box
 from raft_threads.learn.rules import RULES
 from raft_threads.learn.simulation.debuggers import debugger_behind
@@ -67,8 +68,10 @@ class Recorded(ByHand):
             self._listen_to(server)
 
     def _listen_to(self, server):
-        """Saves and the ends of steps have no events, so wrap the methods that do them."""
-        monitor, disk = self.node(server).monitor, self._disks[server]
+        """Saves, redirects and the ends of steps have no events, so wrap the methods that do them."""
+        node, disk = self.node(server), self._disks[server]
+        monitor = node.monitor
+        node._submit = partial(self._submit, server, node._submit)
         monitor.react = partial(self._react, server, monitor.react)
         disk.save = partial(self._save, server, partial(type(disk).save, disk))
         disk._adopt = partial(self._save_snapshot, server, partial(type(disk)._adopt, disk))
@@ -157,6 +160,15 @@ class Recorded(ByHand):
         if isinstance(event, events.CommitAdvanced) and isinstance(self._request, InstallSnapshot):
             return event.state.role is Role.LEADER  # a follower's reason would name an AppendEntries
         return bool(words.why) and not isinstance(event, NEED_NO_REASON)
+
+    def _submit(self, server, submit, *entry):
+        try:
+            return submit(*entry)
+        except NotLeader as redirect:
+            self._begin_paragraph()
+            self._tell(server, "gets a command from a client")
+            self._tell(server, f"rejects it, and names {redirect.leader_id} as the leader")
+            raise
 
     def _save(self, server, save, unsaved):
         save(unsaved)

@@ -41,10 +41,11 @@ class Walk:
 
     def to_the_end_of_the_test(self):
         """Type `s` until the test is over. Return each stop as thread, file, function and line."""
-        stops = []
+        return list(self.each_stop_of_the_test())
+
+    def each_stop_of_the_test(self):
         while "--Return--" not in self.answer or not self.stops[-1][2].startswith("test_"):
-            stops.append((*self.type("s"), self.line))
-        return stops
+            yield (*self.type("s"), self.line)
 
     def _note(self, answer):
         self.answer = answer

@@ -8,7 +8,7 @@ from contextlib import AbstractContextManager, ExitStack, nullcontext
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from raft_threads.learn.rules.find_code_and_tests import file_of, first_line_of_body
+from raft_threads.learn.rules.find_code_and_tests import breakpoint_in, file_of
 from raft_threads.learn.simulation.cluster import SimulatedCluster
 
 
@@ -20,10 +20,9 @@ class Stop(NamedTuple):
 
     def command(self) -> str:
         """Return what to type at pdb's prompt to stop in the first line of the function's body."""
-        path = file_of(self.function)
-        is_ours = not Path(path).is_absolute()  # the condition has the names of our own functions
+        is_ours = not Path(file_of(self.function)).is_absolute()  # the condition has the names of our own functions
         condition = f", {self.condition}" if self.condition and is_ours else ""
-        return f"b {path}:{first_line_of_body(self.function)}{condition}"
+        return breakpoint_in(self.function) + condition
 
 
 class Player:

@@ -7,10 +7,11 @@ The conditions look at the state themselves, and call no rule, because a student
 any rule.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from types import FrameType
 from typing import Any
 
+from raft_threads.configuration import Configuration
 from raft_threads.state import Role, State
 
 
@@ -18,8 +19,9 @@ def _lacks_a_discarded_entry(state: State, peer: str) -> bool:
     return peer in state.next_index and state.next_index[peer] < state.log.first_index
 
 
-def _is_joint(configuration: Any, _: Any) -> bool:
-    return bool(configuration.is_joint)
+def _counts_during_a_change(configuration: Configuration, servers: Collection[str]) -> bool:
+    """Return whether two majorities are needed, or one of `servers` doesn't count: a learner, or a removed leader."""
+    return configuration.is_joint or not set(servers) <= set(configuration.servers)
 
 
 # For each function, its condition, which gets the same arguments.
@@ -32,13 +34,15 @@ CONDITIONS: dict[str, Callable[..., Any]] = {
     "membership.begin_joint_consensus_if_caught_up": lambda state: state.catch_up,
     "membership.leave_joint_consensus_if_committed": lambda state: state.configuration.is_joint,
     "membership.step_down_if_removed": lambda state: state.id not in state.configuration,
-    "configuration.is_majority": _is_joint,
-    "configuration.reached_by_majority": _is_joint,
+    "membership.disregards": lambda request, hears_from_leader: hears_from_leader and not request.told_to_stand,
+    "configuration.is_majority": _counts_during_a_change,
+    "configuration.reached_by_majority": _counts_during_a_change,
     # §7
     "compaction.needs_snapshot": _lacks_a_discarded_entry,
     "compaction.must_reset_state_machine": lambda state: state.last_applied < state.log.start.last_included_index,
     "server.snapshot_transfer.close_if_over": lambda sender, *_: sender._reader,  # noqa: SLF001
     # §8
+    "server.redirect.refuse_unless_leader": lambda monitor: monitor.state.role is not Role.LEADER,
     "reads.owes_heartbeat": lambda state, peer: state.reads.newest > state.reads.answered.get(peer, 0),
     "reads.record_heartbeat_answer": lambda state, peer, read_round: read_round > state.reads.answered.get(peer, 0),
     "server.peer_thread._note_reply": lambda monitor, *_: monitor.waiting.reads,

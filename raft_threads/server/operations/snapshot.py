@@ -15,9 +15,8 @@ def take_snapshot(monitor: Monitor, applier: ApplyThread, timeout: float) -> Sna
         log = monitor.state.log
         if monitor.stopping or not compaction.has_something_to_compact(monitor.state):
             return log.start
-        index = monitor.waiting.snapshot_index = monitor.state.last_applied
-        earlier = applier.why_no_snapshot
-        monitor.react()
+        index, earlier = monitor.state.last_applied, applier.why_no_snapshot
+        ask_for_snapshot(monitor)
         monitor.wait_until(lambda: log.saved_start_index >= index or applier.why_no_snapshot is not earlier, deadline)
         if log.saved_start_index >= index:
             return log.start
@@ -26,3 +25,9 @@ def take_snapshot(monitor: Monitor, applier: ApplyThread, timeout: float) -> Sna
         if monitor.stopping:
             raise outcome_of_stop(monitor.waiting.why_stopped)
     raise OutcomeUnknown(f"the snapshot was not complete within {timeout:g} s; it may still succeed")
+
+
+def ask_for_snapshot(monitor: Monitor) -> None:
+    """Note that a snapshot is wanted, so that `react` wakes the apply thread. Call this with the lock held."""
+    monitor.waiting.snapshot_index = monitor.state.last_applied
+    monitor.react()

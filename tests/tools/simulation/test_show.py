@@ -1,15 +1,26 @@
 """`cluster.show()`: the whole cluster on one screen, as you see it in a debugger (Fig. 2, Fig. 6)."""
 
 import re
+import sys
 
 import pytest
 from by_hand import ByHand
+from own_programs import Counter
 
+from raft_threads import membership
+from raft_threads.configuration import Configuration, Member
+from raft_threads.learn.figures import FIGURES
+from raft_threads.learn.rules.servers_on_the_stack import ServersOnTheStack
+from raft_threads.learn.rules.story_player import Player
 from raft_threads.learn.simulation.cluster import SimulatedCluster
 from raft_threads.learn.simulation.disk import DiskBehaviour
 from raft_threads.learn.simulation.reports import activities
+from raft_threads.learn.simulation.show import later
+from raft_threads.log import REGISTER, SESSION_COMMAND, LogEntry
 from raft_threads.messages import RequestVote
-from raft_threads.state_machine import get_command, put_command
+from raft_threads.sessions import Sessions, session_command
+from raft_threads.state import State
+from raft_threads.state_machine import KeyValueStore, get_command, put_command
 
 
 def shown(cluster: SimulatedCluster, capsys: pytest.CaptureFixture[str]) -> list[list[str]]:
@@ -138,7 +149,7 @@ def test_of_many_waiting_reads_it_names_the_oldest(
     cluster.cut_one_way([("n2", "n1"), ("n3", "n1")])
     for _ in range(5):
         cluster.node("n1")._begin_read(get_command("x"))
-    assert shown(cluster, capsys)[2][-5:] == [
+    assert [line for line in shown(cluster, capsys)[2] if "state machine" not in line][-5:] == [
         "n1: heartbeats for reads: round 5, answered n2=0 n3=0",
         *(f"n1: a read needs a majority for round {number}, and last_applied >= 2" for number in (1, 2, 3)),
         "n1: and 2 more",
@@ -165,3 +176,104 @@ def test_so_does_the_legend_of_a_cluster_that_runs_turn_by_turn(capsys: pytest.C
     cluster.show()
     first, hidden = re.findall(r"(?s)^index +(\d+).*Not shown: entries 1 to (\d+)\n", capsys.readouterr().out)[0]
     assert int(hidden) == int(first) - 1
+
+
+# §6 to §8. test_s_shows_what_a_test_is_about.py has the screens of the turn-by-turn tests.
+
+
+def test_servers_that_agree_share_a_line_for_members_snapshot_state_machine_and_sessions(capsys) -> None:
+    with SimulatedCluster(["n1", "n2", "n3", "n4"], bootstrap=["n1", "n2", "n3"]) as cluster:
+        cluster.elect("n1")
+        with cluster.client() as client:
+            client.put("x", "two\nlines")
+        cluster.change_members("n1", "n2", "n4")
+        cluster.reach("n1", "n2", "n4", last_applied=5)
+        cluster.take_snapshot("n2")
+        lines = shown(cluster, capsys)[2]
+    assert {
+        "n1 n2 n4: members n1 n2 n4",
+        "n2: snapshot up to entry 5 of term 1, with members n1 n2 n4",
+        "n1 n2 n3 n4: state machine x=two\\nlines",
+        "n1 n2 n3 n4: session 2 remembers the reply to #1",
+    } <= set(lines), lines
+
+
+def test_a_state_machine_of_ones_own_is_not_called(capsys) -> None:
+    calls = []
+
+    class Mine(Counter):
+        def __repr__(self) -> str:
+            return calls.append("repr")
+
+    with SimulatedCluster(state_machine=Mine) as cluster:
+        cluster.elect("n1")
+        with cluster.client() as client:
+            client.execute(b"count")
+        lines = shown(cluster, capsys)[2]
+    assert "n1: session 2 remembers the reply to #1" in lines
+    assert not calls and not [line for line in lines if "state machine" in line]
+
+
+@pytest.mark.parametrize("name", ["figure-1", *(f"figure-{number}" for number in range(4, 10))])
+def test_no_figure_of_section_5_has_a_line_about_a_later_section(name: str) -> None:
+    class Looker(Player):
+        def watch(self, cluster: SimulatedCluster) -> None:
+            self.cluster = cluster
+
+        def show(self, *scene: object) -> None:
+            lines.append(later(self.cluster))
+
+    lines, player = [], Looker()
+    try:
+        FIGURES[name].play(player)
+    finally:
+        player.stop()
+    assert lines and not any(lines)
+
+
+def test_without_a_cluster_it_shows_the_same_lines_for_what_the_variables_hold(capsys) -> None:
+    def show(state, sessions) -> None:
+        ServersOnTheStack([sys._getframe()]).show()
+
+    state = State("n1", ["n1", "n2"])
+    membership.append_configuration(state, Configuration(*(Configuration.of(ids).members for ids in ("ab", "bc"))))
+    store = KeyValueStore()
+    sessions = Sessions(store)
+    sessions.apply(LogEntry(1, 1, REGISTER))
+    show(state, {"sessions": sessions, "store": store})
+    expected = ["n1: members a b (C_old) and b c (C_new)", "state machine is empty", "session 1 remembers no reply"]
+    assert set(expected) <= set(capsys.readouterr().out.splitlines())
+    show(None, sessions)
+    assert capsys.readouterr().out.startswith("session 1 remembers no reply\n")
+
+
+def test_configurations_sessions_and_stores_have_a_short_repr_however_large_they_are() -> None:
+    old, new = (tuple(Member(each, "127.0.0.1:3300") for each in ids.split()) for ids in ("n1 n2", "n2 n3"))
+    assert repr(Configuration(old, new)) == "<Configuration: n1 n2 (C_old) and n2 n3 (C_new)>"
+    assert (repr(Configuration(old)), repr(Configuration())) == ("<Configuration: n1 n2>", "<Configuration: none>")
+    store = KeyValueStore()
+    sessions = Sessions(store)
+    assert (repr(sessions), repr(store)) == ("<Sessions: none>", "<KeyValueStore: {}>")
+    sessions.apply(LogEntry(1, 1, REGISTER))
+    sessions.apply(LogEntry(2, 1, SESSION_COMMAND, session_command(1, 1, 1, put_command("x", "1"))))
+    assert repr(sessions) == "<Sessions: session 1 remembers the reply to #1>"
+    assert repr(store) == "<KeyValueStore: {'x': '1'}>"
+    for number in range(3, 100):
+        sessions.apply(LogEntry(number, 1, REGISTER))
+        command = put_command(f"key {number}", "x" * 1000)
+        sessions.apply(LogEntry(number, 1, SESSION_COMMAND, session_command(1, number, 1, command)))
+    assert len(repr(sessions)) < 170 and repr(sessions).endswith("98 sessions in all>") and len(repr(store)) < 200
+
+
+def test_a_woken_thread_that_finds_the_lock_taken_waits_for_the_lock_and_not_for_its_condition(
+    cluster: SimulatedCluster,
+) -> None:
+    cluster.elect("n1")
+    cluster.wait_until_applied_everywhere()
+    node = cluster.node("n1")
+    node.monitor.lock.watcher = None  # or the guard would object to this wait with the lock held
+    with node.monitor.lock:
+        node.applier.wake_up()
+        cluster.run_for(1e-6)
+        does = {activity.thread: activity.does for activity in activities(cluster.scheduler)}
+    assert does["n1/apply"] == "waits for n1's lock, held by main"
