@@ -76,11 +76,14 @@ ONE_AT_A_TIME = Edit(
     12,
     first_with(terms=3, servers=4, changes=1),
 )
-ONE_AT_A_TIME_SAFELY = ONE_AT_A_TIME._replace(
-    new=f"""    if state.log.term_at(state.commit_index) != state.current_term:
+OWN_TERM_FIRST = Edit(
+    ONE_AT_A_TIME.function,
+    ONE_AT_A_TIME.old,
+    f"""    if state.log.term_at(state.commit_index) != state.current_term:
         return
-{ONE_AT_A_TIME.new}"""
+{ONE_AT_A_TIME.old}""",
 )
+ONE_AT_A_TIME_SAFELY = ONE_AT_A_TIME._replace(new=OWN_TERM_FIRST.new.replace(ONE_AT_A_TIME.old, ONE_AT_A_TIME.new))
 RESTARTS, LATE = first_with(restarts=True), first_with(late=True)
 CHANGES, SNAPSHOTS, PROGRESS = first_with(changes=2), first_with(snapshots=True), first_with(progress=True)
 READS, RECOVERY = first_with(reads=2), first_with(restarts=True, progress=True)

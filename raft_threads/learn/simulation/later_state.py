@@ -51,9 +51,9 @@ def _members(states: Sequence[State]) -> list[Fact]:
 
 
 def _learners(catch_up: CatchUp) -> list[str]:
-    progress = {learner: f"has caught up once it stores entry {goal}" for learner, goal in catch_up.goal_of.items()}
+    progress = {learner: f"is catching up to entry {goal}" for learner, goal in catch_up.goal_of.items()}
     progress.update(dict.fromkeys(catch_up.caught_up, "has caught up"))
-    return [f"learner {learner} doesn't count yet, and {text}" for learner, text in progress.items()]
+    return [f"learner {learner} {text}, and is in no majority yet" for learner, text in progress.items()]
 
 
 # §7

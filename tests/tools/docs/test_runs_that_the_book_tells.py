@@ -1,7 +1,11 @@
 """Runs that the chapters tell, and that are too long for `explore`: each is harmless with our rule, and not without."""
 
+import inspect
+
 import pytest
 from drawing import members, terms_of
+from edited_rules import ONE_AT_A_TIME_SAFELY
+from pages import ROOT, Page
 
 from raft_threads import Timing, election, membership, replication
 from raft_threads.learn.simulation.cluster import SimulatedCluster
@@ -124,3 +128,14 @@ def test_a_new_server_of_an_abandoned_change_deposes_the_leader_at_each_try(reme
             cluster.run_for(1)
             with pytest.raises(NotExecuted, match="lost its leadership"):
                 cluster.change_members(*servers)
+
+
+def test_the_two_diffs_of_the_tempting_shortcut_together_are_the_edit_in_which_explore_finds_nothing():
+    """test_explore_search.py runs that search, which is long."""
+    original = source = inspect.getsource(membership.begin_joint_consensus_if_caught_up)
+    diffs = [box for language, box in Page(ROOT / "docs/companion/6-membership.md").boxes if language == "diff"]
+    for diff in diffs:
+        *added, following = (line[2:] for line in diff.splitlines(keepends=True)[1:])
+        assert source.count(following) == 1
+        source = source.replace(following, "".join([*added, following]))
+    assert len(diffs) == 2 and source == original.replace(ONE_AT_A_TIME_SAFELY.old, ONE_AT_A_TIME_SAFELY.new)

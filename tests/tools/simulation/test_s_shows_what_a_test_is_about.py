@@ -86,7 +86,7 @@ SNAPSHOT = "snapshot up to entry 2 of term 1"
 DECIDING = {
     "catching up": (
         "joint_consensus, n1/peer-n4 record_catch_up",
-        "n1: learner n4 doesn't count yet, and has caught up once it stores entry 1; n4: members none",
+        "n1: learner n4 is catching up to entry 1, and is in no majority yet; n4: members none",
     ),
     "the latest configuration counts": (
         "joint_consensus, n2/rpc-from-n1 _use_configuration",
