@@ -48,6 +48,8 @@ ssl.SSLSocket, ssl.SSLContext = copy["SSLSocket"], Context
 """,
     id="a package that replaces the sockets, too",
 )
+# Without OpenSSL's FIPS module, this leaves no cipher at all. OpenSSL would reject an empty first section.
+ASKS_FOR_FIPS = "MinProtocol = TLSv1.2\n[a]\nalg_section = d\n[d]\ndefault_properties = fips=yes"
 LOSES_THE_CALLBACK = "ssl.SSLContext.set_psk_server_callback = lambda self, callback: None"
 COUNT = """
 from own_programs import serving
@@ -99,8 +101,12 @@ def test_a_server_and_its_client_use_the_secret_although_openssl_cnf_says(python
 
 @pytest.mark.parametrize(
     "harm, reason",
-    [({"change": LOSES_THE_CALLBACK}, ""), ({"setting": "Protocol = -TLSv1.3"}, "NO_PROTOCOLS_AVAILABLE")],
-    ids=["a patch", "openssl.cnf"],
+    [
+        ({"change": LOSES_THE_CALLBACK}, ""),
+        ({"setting": "Protocol = -TLSv1.3"}, "NO_PROTOCOLS_AVAILABLE"),
+        ({"setting": ASKS_FOR_FIPS}, "LIBRARY_HAS_NO_CIPHERS"),
+    ],
+    ids=["a patch", "openssl.cnf", "FIPS"],
 )
 def test_if_tls_cannot_use_a_secret_one_line_says_so_and_blames_no_stranger(python, harm, reason):
     addresses = free_addresses("n1")
@@ -113,12 +119,37 @@ def test_if_tls_cannot_use_a_secret_one_line_says_so_and_blames_no_stranger(pyth
         assert f"this Python's TLS can't use a secret (OpenSSL: {reason}" in said and "another user" not in said
 
 
-def test_if_tls_cannot_use_a_secret_the_demo_names_the_virtual_clock_which_works(python):
-    done = python(*DEMO, own_first_port(), change=LOSES_THE_CALLBACK)
+@pytest.mark.parametrize("harm", [{"change": LOSES_THE_CALLBACK}, {"setting": ASKS_FOR_FIPS}], ids=["a patch", "FIPS"])
+def test_if_tls_cannot_use_a_secret_the_demo_names_the_virtual_clock_which_works(python, harm):
+    done = python(*DEMO, own_first_port(), **harm)
     said = " ".join(done.stdout.split())
     assert done.returncode == 1 and "TLS can't use a secret (OpenSSL: " in said and "--allow-anyone" not in said
     assert said.endswith("--clock virtual` needs no sockets") and done.stderr == ""
-    assert python(*DEMO, "--clock", "virtual", change=LOSES_THE_CALLBACK).returncode == 0
+    assert python(*DEMO, "--clock", "virtual", **harm).returncode == 0
+
+
+CTRL_C_IN_THE_IMPORT = """
+import sys
+from raft_threads.server.network.users_secret import UsersSecret
+
+class Interrupts:
+    def find_spec(self, name, *_):
+        if name == "ssl":
+            sys.meta_path.remove(self)
+            raise KeyboardInterrupt
+
+del sys.modules["ssl"]
+sys.meta_path.insert(0, Interrupts())
+try:
+    UsersSecret.made_if_needed()
+except KeyboardInterrupt:
+    print("interrupted")
+"""
+
+
+def test_ctrl_c_while_tls_is_loaded_stays_an_interrupt(python):
+    done = python("-c", CTRL_C_IN_THE_IMPORT)
+    assert (done.stdout, done.stderr) == ("interrupted\n", "")
 
 
 WITH_KEY_FILES = """
