@@ -11,6 +11,7 @@ from raft_threads.learn.exercises.exercise import (
     PROJECT,
     Exercise,
     ExerciseError,
+    all_or_nothing,
     emptied,
     exercise_named,
     functions_of,
@@ -23,15 +24,16 @@ COPIED = ("raft_threads", "tests", ".vscode", "run_demo.py", "setup.cfg", "pypro
 
 def make_scratch(exercise: Exercise, directory: Path) -> None:
     """Make a scratch copy for `exercise`. Raises ExerciseError if it cannot, and leaves nothing behind."""
+    place = directory.resolve()
     # The Finder of macOS leaves a .DS_Store in a folder that it shows as empty.
-    if directory.exists() and (not directory.is_dir() or {each.name for each in directory.iterdir()} - {".DS_Store"}):
+    if place.exists() and (not place.is_dir() or {each.name for each in place.iterdir()} - {".DS_Store"}):
         raise ExerciseError(f"{directory} is not empty; name a directory that is new or empty")
-    if PROJECT in directory.resolve().parents:
+    if PROJECT in place.parents:
         raise ExerciseError(f"{directory} is inside the project; name a directory elsewhere")
     try:
-        fill(directory, exercise)
+        with all_or_nothing(directory, [*COPIED, NOTE]):
+            fill(directory, exercise)
     except OSError as error:
-        shutil.rmtree(directory, ignore_errors=True)
         # An error in the middle of a file, such as a full disk, names both the source and the copy.
         is_unreadable = error.filename2 is None and PROJECT in Path(error.filename or "").parents
         what = f"read {error.filename}" if is_unreadable else f"copy the project to {directory}"
