@@ -1,8 +1,5 @@
 """`run_demo.py break F2.Leaders.4`: a cluster without a rule, up to the step at which something is lost."""
 
-import re
-import shutil
-import sys
 from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -10,30 +7,25 @@ from typing import TYPE_CHECKING
 from raft_threads.cli.docstrings import docstring_of
 from raft_threads.cli.hints import hint
 from raft_threads.cli.output_files import refuse_unwritable
-from raft_threads.cli.paragraphs import MARGIN, indented, wrapped
+from raft_threads.cli.paragraphs import MARGIN, continued, indented, wrapped
 from raft_threads.cli.paths import user_path
+from raft_threads.learn.checks.properties import LINEARIZABILITY
 from raft_threads.learn.diagrams.command import write_svg
 from raft_threads.learn.diagrams.log_drawing import LEGEND
 from raft_threads.learn.diagrams.run import Run
 from raft_threads.learn.diagrams.text import LEGEND as TEXT_LEGEND
-from raft_threads.learn.diagrams.text import draw_text
+from raft_threads.learn.diagrams.text import Note, draw_text
 from raft_threads.learn.rules import Rule, resolve, thread_commands
 from raft_threads.learn.rules.book.threads import APART, ThreadRule
 from raft_threads.learn.rules.find_code_and_tests import path_of, text_of
+from raft_threads.learn.rules.marked_step import ARROW, marked
 from raft_threads.learn.rules.rule import Schedule
 from raft_threads.learn.rules.rule_command import build_parser, chosen_rules_of_both_kinds, statement
-from raft_threads.server.events.entry_text import shortened
+from raft_threads.server.events.trace import Trace
 from raft_threads.server.system.streams import aligned
 
 if TYPE_CHECKING:
     from raft_threads.learn.rules.play_schedule import Outcome
-
-# Of a long run, so many lines are shown before the decisive one, after it, and at the end.
-BEFORE, AFTER, LAST = 6, 12, 4
-ARROW = "-->"
-# Of the lines before those, so many are shown that a story turns on: a vote, an election won, a crash or a restart.
-_TURNS = 10
-_TURN = re.compile(r" (votes for \w+|leads term \d+|crashes)$|^(?! *0\.0+ ).* starts$")
 
 
 def main(argv: list[str]) -> int:
@@ -85,14 +77,15 @@ def announcement(rule: Rule) -> list[str]:
 
 def perform(rule: Rule, schedule: Schedule, diagram: Path | None, whole: bool) -> int:
     """Play the schedule without the rule, and with it; return 0 if only the first run loses something."""
-    from raft_threads.learn.rules.play_schedule import first_loss, play, run  # a list of rules needs no simulator
+    from raft_threads.learn.rules.client_lines import WithClients  # a list of rules needs no simulator
+    from raft_threads.learn.rules.play_schedule import first_loss, play, run
 
-    outcome = first_loss(rule)
-    sound = run(schedule, seed=outcome.seed)
-    recorded = Run(outcome.recorded)
-    lines = draw_text(recorded)
-    decisive = first_difference(lines, draw_text(Run(sound.recorded)))
-    print("\n".join(story(schedule, outcome, marked(lines, decisive, whole))))
+    # In the other stories, a client only provides entries, and its lines would be in the way.
+    player = WithClients() if rule.group in ("S7", "S8") or rule.loses == LINEARIZABILITY else None
+    outcome = first_loss(rule, player)
+    sound = run(schedule, seed=outcome.seed, player=player)
+    lines, sound_lines = (draw_text(Run(each.recorded)) for each in (outcome, sound))
+    print("\n".join(story(rule, schedule, outcome, marked(lines, sound_lines, rule.missed, whole))))
     if rule.also_loses and outcome.lost is not None:
         print("\n".join(["", *wrapped(" ".join(rule.other_losses))]))
     if schedule.then and outcome.lost is not None:
@@ -100,46 +93,19 @@ def perform(rule: Rule, schedule: Schedule, diagram: Path | None, whole: bool) -
             end = play(schedule, outcome.seed, checks=False, to_the_end=True).cluster
         print("\n".join(["", "If the run continues:", *wrapped(schedule.then), "", *indented(end.picture())]))
     if diagram is not None:
+        records = [each for each in outcome.recorded.records if not isinstance(each, Note)]
+        recorded = Run(Trace(outcome.recorded.header, records))
         print(f"\nDiagram: {diagram}, {write_svg(recorded, diagram, f'without {rule.id}')}")
     print("\n".join(["", "The same with the rule in place:", *wrapped(ending(sound))]))
     return 0 if outcome.lost is not None and sound.lost is None else 1
 
 
-def first_difference(lines: Sequence[str], sound: Sequence[str]) -> int:
-    """Return where `lines` first differ from those of a sound run; where they end, if they don't.
+def story(rule: Rule, schedule: Schedule, outcome: Outcome, drawn: Sequence[str]) -> list[str]:
+    """Return what happens in a run without `rule`, the run as it is `drawn`, and the servers at its end."""
+    from raft_threads.learn.simulation.show import later
 
-    Whether a message is lost does not count: that is known only later.
-    """
-    pairs = ([line.partition("  LOST")[0].split() for line in pair] for pair in zip(lines, sound))
-    return next((number for number, (ours, theirs) in enumerate(pairs) if ours != theirs), len(lines) - 1)
-
-
-def marked(lines: Sequence[str], decisive: int, whole: bool) -> list[str]:
-    """Return the heading, and the lines around the `decisive` one, which gets an arrow; or the `whole` run."""
-    width = shutil.get_terminal_size().columns if sys.stdout.isatty() else None
-    turns = [number for number, line in enumerate(lines[:decisive]) if _TURN.search(line)][-_TURNS:]
-    shown: list[str] = []
-    left_out = 0
-    for number, line in enumerate(lines):
-        if (
-            whole
-            or number in (0, decisive, *turns)
-            or -BEFORE <= number - decisive <= AFTER
-            or number >= len(lines) - LAST
-        ):
-            if left_out:
-                advice = "; --whole shows them" if len(shown) == 1 else ""
-                shown.append(f"{MARGIN}      ... {left_out} line{'s' * (left_out > 1)}{advice}")
-            text = (ARROW if number == decisive else MARGIN) + line
-            shown.append(text if width is None else shortened(text, width))
-            left_out = 0
-        else:
-            left_out += 1
-    return shown
-
-
-def story(schedule: Schedule, outcome: Outcome, drawn: Sequence[str]) -> list[str]:
-    """Return what happens in a run, the run as it is `drawn`, and all logs at its end."""
+    with rule.left_out():  # it may decide which members a server counts
+        facts = continued(later(outcome.cluster))
     paragraphs = docstring_of(schedule.play).split("\n\n")
     return [
         "",
@@ -149,10 +115,11 @@ def story(schedule: Schedule, outcome: Outcome, drawn: Sequence[str]) -> list[st
         *drawn,
         "",
         *indented(TEXT_LEGEND),
-        f"{ARROW}             the first step that differs from the run with the rule",
+        f"{ARROW}             the step in which the rule is missing",
         "",
         *indented(outcome.cluster.picture()),
         f"{MARGIN}{LEGEND}",
+        *facts,
         "",
         *wrapped(ending(outcome)),
         *indented("\n".join(outcome.lost.evidence if outcome.lost is not None else ())),
@@ -163,4 +130,4 @@ def ending(outcome: Outcome) -> str:
     """Return how a run ended, in a sentence or two."""
     if outcome.lost is None:
         return f"No property is violated. {outcome.ending}"
-    return f"{outcome.lost.property} is violated: {outcome.lost.detail}."
+    return f"{outcome.lost.property} is violated: {outcome.lost.detail.removesuffix('.')}."

@@ -58,10 +58,10 @@ def play(
     return outcome
 
 
-def run(schedule: Schedule, without: Rule | None = None, seed: int = 0) -> Outcome:
+def run(schedule: Schedule, without: Rule | None = None, seed: int = 0, player: Player | None = None) -> Outcome:
     """Play `schedule` `without` a rule, or with all rules and all checks. Raises any error that is not a loss."""
     with nullcontext() if without is None else without.left_out():
-        outcome = play(schedule, seed, checks=without is None)
+        outcome = play(schedule, seed, checks=without is None, player=player)
     if outcome.error is not None and outcome.lost is None:
         raise outcome.error
     return outcome
@@ -80,11 +80,11 @@ def loss_in(error: Exception) -> InvariantViolation | None:
     return None
 
 
-def first_loss(rule: Rule) -> Outcome:
+def first_loss(rule: Rule, player: Player | None = None) -> Outcome:
     """Play a rule's schedule without the rule, with one seed after another, until something is lost."""
     assert rule.schedule is not None
     for seed in range(rule.schedule.seeds):
-        outcome = run(rule.schedule, rule, seed)
+        outcome = run(rule.schedule, rule, seed, player)
         if outcome.lost is not None:
             break
     return outcome
