@@ -10,7 +10,10 @@ from transcript import GLUE, Transcript
 from raft_threads import NotLeader
 from raft_threads.learn.diagrams.log_drawing import draw_box
 from raft_threads.learn.rules import RULES
+from raft_threads.learn.simulation import later_state
 from raft_threads.learn.simulation.debuggers import debugger_behind
+from raft_threads.learn.simulation.show import fitted
+from raft_threads.log import SESSION_COMMAND
 from raft_threads.messages import InstallSnapshot
 from raft_threads.server.events import events
 from raft_threads.server.events.sentences import listed, span_text
@@ -56,25 +59,30 @@ class Recorded(ByHand):
 
     def begin_transcript(self, test):
         """Record what happens from now on, while the function `test` runs."""
-        self.transcript = Transcript(test, self.picture())
+        self.transcript = Transcript(test, self._picture_and_facts())
         # What the transcript has told so far.
         self._time = self.now
         self._facts = {server: facts_of(self.state(server)) for server in self.servers}
         self._reasons = set()
         self._callers = []
+        self._executed = False  # whether a state machine has got a command since the last entry was applied
         self._request = None  # the last one that a server has received
         self._due_times = self.due_times()
         for server in self.servers:
             self._listen_to(server)
 
     def _listen_to(self, server):
-        """Saves, redirects and the ends of steps have no events, so wrap the methods that do them."""
+        """Saves, redirects, executions and the ends of steps have no events, so wrap the methods that do them."""
         node, disk = self.node(server), self._disks[server]
         monitor = node.monitor
         node._submit = partial(self._submit, server, node._submit)
+        node.state_machine.apply = partial(self._execute, node.state_machine.apply)
         monitor.react = partial(self._react, server, monitor.react)
         disk.save = partial(self._save, server, partial(type(disk).save, disk))
         disk._adopt = partial(self._save_snapshot, server, partial(type(disk)._adopt, disk))
+
+    def _picture_and_facts(self):
+        return self.picture(), fitted(later_state.of_nodes(self._running()))
 
     # What the test does
 
@@ -93,14 +101,14 @@ class Recorded(ByHand):
         self._say(server, "crashes")
         super().crash(server)
         if self.transcript:
-            self.transcript.logs = self.picture()
+            self.transcript.logs = self._picture_and_facts()
 
     def restart(self, server):
         self._begin_paragraph()
         super().restart(server)
         if self.transcript:
             self._listen_to(server)
-            self.transcript.logs = self.picture()
+            self.transcript.logs = self._picture_and_facts()
             self._due_times = self.due_times()
 
     def change_members(self, leader, members):
@@ -147,14 +155,34 @@ class Recorded(ByHand):
         words = event.words(self._request) if is_denial else event.words()
         if not words.sentence:
             return
-        if self.state(event.server).configuration.is_joint and words.why.startswith("A majority of the servers"):
-            why = words.why.replace("of the servers", "of each configuration, C_old and C_new,")
-            words = words._replace(why=why, read="§6")
+        words = self._for_later_sections(event, words)
         self._tell(event.server, words.sentence + self._changes(event.server, *CHANGES.get(type(event), ())))
         reason = (type(event), words.rule)
         if is_denial or (reason not in self._reasons and self._needs_reason(event, words)):
             self._reasons.add(reason)
             self.transcript.add_detail(reason_with_section(words))
+
+    def _for_later_sections(self, event, words):
+        """Return more exact words where the event itself doesn't know enough."""
+        configuration = self.state(event.server).configuration
+        is_outside = event.server not in configuration
+        if words.why.startswith("A majority of the servers") and (configuration.is_joint or is_outside):
+            which = "of each configuration, C_old and C_new," if configuration.is_joint else "of C_new"
+            return words._replace(why=words.why.replace("of the servers", which), read="§6")
+        if isinstance(event, events.SteppedDown) and is_outside:
+            return words._replace(why="C_new is committed, and this server is not in it.", rule="S6.10")
+        if isinstance(event, events.SnapshotInstalled) and event.retained:
+            why = "Its log has the snapshot's last entry, so it retains the entries that follow."
+            return words._replace(why=why, read="Fig. 13")
+        if isinstance(event, events.Applied):
+            executed, self._executed = self._executed, False
+            if event.entry.kind == SESSION_COMMAND and not executed:
+                return words._replace(sentence=f"{words.sentence}, but doesn't execute it: the session has its reply")
+        return words
+
+    def _execute(self, apply, command):
+        self._executed = True
+        return apply(command)
 
     def _needs_reason(self, event, words):
         if isinstance(event, events.CommitAdvanced) and isinstance(self._request, InstallSnapshot):
@@ -199,7 +227,7 @@ class Recorded(ByHand):
             self._callers.remove(caller)
             self._tell(server, f"wakes the client with {outcome_of(caller)}")
         self._tell_of_woken_threads(server)
-        self.transcript.logs = self.picture()
+        self.transcript.logs = self._picture_and_facts()
 
     def _tell_of_woken_threads(self, server):
         """Name the threads that had no work before this step, and have some now."""

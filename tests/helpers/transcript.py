@@ -21,7 +21,7 @@ LEGEND = [
 
 
 class Transcript:
-    """What happens during the function `test`. `logs` is the picture to draw next, which the cluster keeps current."""
+    """What happens during the function `test`. The cluster keeps `logs` current: a picture, and the lines below it."""
 
     def __init__(self, test, logs):
         self.logs = logs
@@ -72,10 +72,12 @@ class Transcript:
     def _draw(self):
         if self.logs == self._drawn:
             return
-        has_entries = self.logs.partition("\n")[0] != "index"
-        self._lines += ["", *self.logs.splitlines()[0 if has_entries else 1 :]]
+        picture, facts = self.logs
+        has_entries = picture.partition("\n")[0] != "index"
+        self._lines += ["", *picture.splitlines()[0 if has_entries else 1 :]]
         if has_entries and LEGEND[0] not in self._lines:
             self._lines += LEGEND
+        self._lines += facts
         self._drawn = self.logs
 
     def _indent_of(self, number):

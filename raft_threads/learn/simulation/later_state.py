@@ -5,13 +5,14 @@ share a line. Nothing here calls a rule, because a student may have put a breakp
 """
 
 import sys
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 
 from raft_threads.cli.paragraphs import WIDTH
 from raft_threads.learn.simulation.debuggers import stack_of
 from raft_threads.log import SnapshotMetadata
 from raft_threads.server.events.entry_text import shortened
+from raft_threads.server.monitor import Monitor
 from raft_threads.server.node import Node
 from raft_threads.server.system.streams import printable
 from raft_threads.state import CatchUp, Role, State
@@ -23,7 +24,7 @@ Fact = tuple[str, str]
 
 def of_nodes(nodes: Sequence[Node]) -> list[str]:
     """Return the lines for running servers."""
-    return lines([*of_states([node.state for node in nodes]), *_machines(nodes), *_leaders(nodes)])
+    return lines([*of_states([node.state for node in nodes]), *_machines(nodes), *_reasons(nodes)])
 
 
 def of_states(states: Sequence[State]) -> list[Fact]:
@@ -46,8 +47,13 @@ def _members(states: Sequence[State]) -> list[Fact]:
     has_a_change = any(each.catch_up or each.configuration.is_joint or each.log.configurations[1:] for each in states)
     if not has_a_change and len({each.configuration for each in states}) <= 1:
         return []
-    members = [(each.id, f"members {each.configuration}") for each in states]
+    members = [(each.id, f"members {each.configuration}{' (C_new)' * _uses_c_new(each)}") for each in states]
     return members + [(each.id, learner) for each in states if each.catch_up for learner in _learners(each.catch_up)]
+
+
+def _uses_c_new(state: State) -> bool:
+    """Return whether the configuration comes from an entry that the pictures of logs call C_new."""
+    return not state.configuration.is_joint and state.configuration is not state.log.configurations[0][1]
 
 
 def _learners(catch_up: CatchUp) -> list[str]:
@@ -94,29 +100,40 @@ def _depends_on_its_machine(node: Node) -> bool:
 
 def contents(machine: object) -> list[str]:
     """Return a line about a key-value store. To look into another machine, we would have to call it."""
-    if not isinstance(machine, KeyValueStore):
+    if not (isinstance(machine, KeyValueStore) and isinstance(getattr(machine, "items", None), dict)):
         return []
     items = " ".join(f"{key}={value}" for key, value in islice(machine.items.items(), WIDTH))
     return [f"state machine {shortened(items, WIDTH // 2) or 'is empty'}"]
 
 
-# §6 and §8
+# What matters only at certain moments
 
 
-def _leaders(nodes: Sequence[Node]) -> list[Fact]:
-    """Return whom a server takes for the leader: while it redirects a client (§8), or a removed server runs (§6)."""
+def _reasons(nodes: Sequence[Node]) -> list[Fact]:
+    """Return what a server decides by just now: about a removed server (§6), a snapshot (§7), or a client (§8)."""
     frames = (frame for innermost in sys._current_frames().values() for frame in stack_of(innermost))
     asked = [each.f_locals.get("monitor") for each in frames if each.f_code.co_name == "refuse_unless_leader"]
-    candidates = [node.state.id for node in nodes if node.state.role is Role.CANDIDATE]
-    facts = []
-    for node in nodes:
-        state, monitor = node.state, node.monitor
-        if monitor in asked and state.role is not Role.LEADER:
-            leader = state.leader_id or "no server"
-            facts.append((state.id, f"has a client's request, and takes {leader} for the leader"))
-        is_disturbed = any(each not in state.configuration for each in candidates)
-        if is_disturbed and state.role is Role.FOLLOWER and state.leader_id:
-            ago = 1000 * (monitor.now() - monitor.contacts.heard_from_leader_at)
-            least = f"the minimum election timeout is {1000 * monitor.timing.election_timeout_min:.0f} ms"
-            facts.append((state.id, f"heard from leader {state.leader_id} {ago:.0f} ms ago ({least})"))
-    return facts
+    candidates = {node.state.id for node in nodes if node.state.role is Role.CANDIDATE}
+    return [(node.state.id, text) for node in nodes for text in _reasons_of(node.monitor, asked, candidates)]
+
+
+def _reasons_of(monitor: Monitor, asked: Sequence[object], candidates: set[str]) -> Iterator[str]:
+    state, threshold = monitor.state, monitor.options.snapshot_threshold
+    if not candidates <= set(state.configuration.servers) and (heard := _last_heard(monitor)):
+        yield f"heard from {heard} (the minimum election timeout is {monitor.timing.election_timeout_min * 1000:g} ms)"
+    if threshold is not None and state.log.size_bytes >= threshold:
+        yield f"its log has {state.log.size_bytes} bytes, and the threshold for a snapshot is {threshold}"
+    if monitor in asked and state.role is not Role.LEADER:
+        yield f"has a client's request, but takes {state.leader_id or 'no server'} for the leader"
+    if monitor.waiting.reads and state.log.term_at(state.commit_index) != state.current_term:
+        yield "has not committed its no-op yet, so it can't know what is committed"
+
+
+def _last_heard(monitor: Monitor) -> str:
+    """Return when a follower has last heard from its leader, or a leader from its followers; blank without a leader."""
+    state, contacts = monitor.state, monitor.contacts
+    if state.leader_id is None:
+        return ""
+    of_follower = {f"leader {state.leader_id}": contacts.heard_from_leader_at}
+    times = contacts.answered_at() if state.role is Role.LEADER else of_follower
+    return ", ".join(f"{server} {(monitor.now() - when) * 1000:.0f} ms ago" for server, when in times.items())

@@ -52,9 +52,9 @@ F2.Leaders.3.1 n1 does not advance n3's next_index and match_index
 F2.Leaders.3.2 n2 ->n3 AppendEntries(term 2, prev 1/1, [2/2 no-op], commit 0)
 F2.Leaders.4 n1 commits 1
 F13.1 n3 follows n1 in term 2
-F13.2 n3 ->n1 InstallSnapshotReply(term 1, 0 bytes stored)
+F13.2 n3 creates no file, so it can't store the chunk
 F13.3 n3 ->n1 InstallSnapshotReply(term 1, 200 bytes stored)
-F13.4 n3 ->n1 InstallSnapshotReply(term 1, 0 bytes stored)
+F13.4 n3 takes this for the last chunk, finds the snapshot
 F13.5 n3 ->n2 InstallSnapshotReply(term 2, 0 bytes stored)
 F13.6 n3 discards its whole log, and so entry 3
 F13.7 n1 keeps its entry 3
@@ -70,16 +70,16 @@ S6.6 n1 has C_new in its log, but has forgotten
 S6.7 n3 appends 2–3
 S6.8 n1 commits 2
 S6.9 n1 appends 2: C_old,new
-S6.10 n1 steps down as leader
+S6.10 n1 appends C_new, and steps down in the same step
 S6.11 n1 commits 3–4
 S6.12 n1 <-n2 RequestVote(term 2, last 0/0)
-S7.1 n1's snapshot claims entry 2, but lacks its effect
+S7.1 n1 captures its state machine before it applies entry 2,
 S7.2 n3's snapshot says that entry 1 is from term 3
 S7.3 n1's snapshot has the first configuration, and
 S7.4 n2 discards entry 1, and only then begins to write the
 S7.5 n1 ->n3 AppendEntries(term 1, prev 2/1, [], commit 2)
 S7.6 n1's log has reached 1000 bytes, but it takes no
-S7.7 n1's snapshot ends with entry 1, but has the effect of
+S7.7 n1 has written the state as it is now, with the effect of
 S8.2 n2 appends 2: x=1
 S8.3 n1 <-client Command(#2 x=2)
 S8.4 n1 <-client Command(#1 x+=a)
@@ -142,6 +142,7 @@ def test_each_run_of_section_8_shows_its_client(rule):
         ("F13.5", "n2: snapshot up to entry 2; n3: has received 100 bytes of n1's snapshot"),
         ("F13.8", "n1 n2: state machine x=1; n3: state machine is empty"),
         ("S7.2", "n3: snapshot up to entry 1 of term 3"),
+        ("S7.6", "n1: its log has 2331 bytes, and the threshold for a snapshot is 1000"),
         ("S8.5", "n1 n2 n3: state machine y=1 x=aa; session 2"),
     ],
 )

@@ -103,11 +103,12 @@ DECIDING = {
     ),
     "a leader outside C_new": (
         "a_leader_that_is_not_in_c_new_steps_down, n1/peer-n2 reached_by_majority",
-        "n1 n2: members n2 n3 n4; n1: match_index n1=3 n2=3 n3=1 n4=2",
+        "n1 n2: members n2 n3 n4 (C_new); n1: match_index n1=3 n2=3 n3=1 n4=2",
     ),
     "removed servers disrupt": (
         "a_removed_server_is_ignored, n2/rpc-from-n3 disregards",
-        "n1 n2: members n1 n2; n2: heard from leader n1 20 ms ago (the minimum election timeout is 150 ms)",
+        "n1 n2: members n1 n2 (C_new); n2: heard from leader n1 20 ms ago (the minimum election timeout is 150 ms); "
+        "n1: heard from n2 20 ms ago (the minimum election timeout is 150 ms)",
     ),
     "a snapshot covers applied entries": (
         "install_snapshot, n1/apply position_of",
@@ -135,7 +136,7 @@ DECIDING = {
     ),
     "the redirect": (
         "a_follower_redirects_a_client, main takes_commands",
-        "n2: has a client's request, and takes n1 for the leader",
+        "n2: has a client's request, but takes n1 for the leader",
     ),
     "serial numbers": (
         "a_command_that_is_sent_again_is_executed_once, n2/apply remembered_reply",
@@ -143,7 +144,8 @@ DECIDING = {
     ),
     "the no-op before a read": (
         "a_new_leader_holds_a_read_back_until_its_no_op_is_committed, n2/apply may_be_answered",
-        "n2: a read needs a majority for round 1, and last_applied >= 3; n2 n3: state machine is empty",
+        "n2: a read needs a majority for round 1, and last_applied >= 3; n2 n3: state machine is empty; "
+        "n2: has not committed its no-op yet, so it can't know what is committed",
     ),
     "heartbeats before a read": (
         "a_read, n1/apply leadership_is_confirmed",

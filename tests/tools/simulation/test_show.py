@@ -3,6 +3,7 @@
 import re
 import sys
 
+import by_hand
 import pytest
 from by_hand import ByHand
 from own_programs import Counter
@@ -12,6 +13,7 @@ from raft_threads.configuration import Configuration, Member
 from raft_threads.learn.figures import FIGURES
 from raft_threads.learn.rules.servers_on_the_stack import ServersOnTheStack
 from raft_threads.learn.rules.story_player import Player
+from raft_threads.learn.simulation import later_state
 from raft_threads.learn.simulation.cluster import SimulatedCluster
 from raft_threads.learn.simulation.disk import DiskBehaviour
 from raft_threads.learn.simulation.reports import activities
@@ -191,7 +193,8 @@ def test_servers_that_agree_share_a_line_for_members_snapshot_state_machine_and_
         cluster.take_snapshot("n2")
         lines = shown(cluster, capsys)[2]
     assert {
-        "n1 n2 n4: members n1 n2 n4",
+        "n1 n4: members n1 n2 n4 (C_new)",
+        "n2: members n1 n2 n4",
         "n2: snapshot up to entry 5 of term 1, with members n1 n2 n4",
         "n1 n2 n3 n4: state machine x=two\\nlines",
         "n1 n2 n3 n4: session 2 remembers the reply to #1",
@@ -212,6 +215,19 @@ def test_a_state_machine_of_ones_own_is_not_called(capsys) -> None:
         lines = shown(cluster, capsys)[2]
     assert "n1: session 2 remembers the reply to #1" in lines
     assert not calls and not [line for line in lines if "state machine" in line]
+
+
+def test_a_subclass_of_the_store_may_keep_something_else_in_its_items() -> None:
+    store = KeyValueStore()
+    store.items = []
+    assert later_state.contents(store) == []
+
+
+def test_turn_by_turn_it_works_while_a_new_server_is_being_made(capsys, monkeypatch) -> None:
+    cluster = ByHand()
+    monkeypatch.setattr(by_hand, "KeyValueStore", lambda: cluster.show() or KeyValueStore())
+    cluster.start_new("n4")
+    assert "n3 follower" in capsys.readouterr().out
 
 
 @pytest.mark.parametrize("name", ["figure-1", *(f"figure-{number}" for number in range(4, 10))])
