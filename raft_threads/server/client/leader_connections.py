@@ -69,26 +69,25 @@ class LeaderConnections:
         with self._lock:
             return self._leader is None
 
-    def take(
-        self, hint: Address | None, timeout: float, asked: dict[Address, bool] | None = None
-    ) -> tuple[Address, Connection]:
+    def take(self, hint: Address | None, timeout: float, seen: Seen | None = None) -> tuple[Address, Connection]:
         """Return the address of the server that probably leads, and a connection to it.
 
         That is `hint` if given, or the last known leader, or the next server in turn. Connect within `timeout` seconds,
-        and wait as long for its Welcome. Raises CannotConnect. Enter the server into `asked`, without an answer yet.
+        and wait as long for its Welcome. Raises CannotConnect. Enter the server into `seen`, without an answer yet.
         """
         with self._lock:
             address = hint or self._leader or self._next_in_turn()
             kept = self._kept_connection(address)
-        if asked is not None:
-            asked.setdefault(address, False)
+        if seen is not None:
+            seen.asked.setdefault(address, False)
+            seen.last_asked = address
         if kept is not None:
             return address, kept
         try:
             connection = self._connect(address, timeout)
         except CannotConnect as error:
-            if asked is not None and means_down(error.__cause__):
-                asked[address] = False  # it is down now, even if it has answered before
+            if seen is not None and means_down(error.__cause__):
+                seen.asked[address] = False  # it is down now, even if it has answered before
             self.did_not_lead(address, None)
             raise
         return address, connection
@@ -170,13 +169,16 @@ class Seen:
     """What one call has seen of the servers. It decides what the call's error says."""
 
     def __init__(self) -> None:
-        # The addresses that the call has tried, and whether each has answered.
+        # The addresses that the call has tried, and whether each has answered; and that of its latest attempt.
         self.asked: dict[Address, bool] = {}
+        self.last_asked: Address | None = None
         # Whether a server has accepted the request as leader, even if it had no result in time.
         self.leader_answered = False
         # The error to report, and whether it will last: a server has stopped, or has said why it rejects us.
         self.problem = ""
         self.is_lasting = False
+        # The server from which that error comes, if it is a leader's answer.
+        self.problem_of_leader: Address | None = None
         # Whether that error is that a server turns us away, or that its state machine has failed.
         self.knows_cause = False
         # The error for an address at which another user's program listens, if the call has met one.
