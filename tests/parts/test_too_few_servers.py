@@ -103,6 +103,32 @@ def test_the_hint_of_a_client_and_of_status_depends_on_who_has_answered(say, two
     assert (status.code, status.err.strip()) == (0, hint)
 
 
+@pytest.mark.usefixtures("patient_clients")
+@pytest.mark.parametrize("doings", ["n2 leads n2", "leads waits waits", "leads down down"])
+def test_the_error_is_the_leaders_answer_whatever_the_other_servers_say_after_it(two_rounds, doings):
+    addresses = free_addresses("n1", "n2", "n3")
+    with ExitStack() as servers, Client(addresses, **two_rounds) as client:
+        for name, does in zip(addresses, doings.split()):
+            if does != "down":
+                servers.enter_context(server_that(does, name, addresses))
+        with pytest.raises(NotExecuted, match="last error: the command is committed, but not applied"):
+            client.get("x")
+
+
+@pytest.mark.parametrize("later, error", [("is deposed", "not the leader"), ("crashes", "n. is down|not the leader")])
+def test_the_leaders_answer_is_forgotten_when_that_server_no_longer_leads(cluster, monkeypatch, later, error):
+    refusals = [Refusal(Outcome.FAILED, "the leader is busy")]
+
+    def exchange(connection, request, timeout):
+        if refusals and later == "crashes":
+            cluster.crash(connection._server)
+        return refusals.pop() if refusals else Refusal(Outcome.NOT_LEADER, "not the leader")
+
+    monkeypatch.setattr(SimulatedConnection, "exchange", exchange)
+    with pytest.raises(NotExecuted, match=f"last error: ({error})"):
+        cluster.client().get("x")
+
+
 def test_a_leader_that_says_that_it_is_still_working_has_answered(cluster, monkeypatch):
     def exchange(connection, request, timeout):
         if isinstance(request, ProgressRequest):
