@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from raft_threads import compaction
 from raft_threads.learn.simulation.scheduler import Scheduler, Task
 from raft_threads.learn.simulation.stream import EventStream
-from raft_threads.log import CONFIGURATION, LogEntry
+from raft_threads.log import CONFIGURATION, NO_OP, LogEntry
 from raft_threads.messages import TimeoutNow
 from raft_threads.server.events import events
 from raft_threads.server.events.events import Event, EventKinds
@@ -88,8 +88,8 @@ class Answers:
         """Note what the server does for a request."""
         call = self._calls.get(self._scheduler.current)
         match event:
-            case events.EntriesAppended() if call is not None and event.entries[0].kind != CONFIGURATION:
-                call.entry = event.entries[0]
+            case events.EntriesAppended() if call is not None and event.entries[0].kind not in (CONFIGURATION, NO_OP):
+                call.entry = event.entries[0]  # not a no-op, which a variant may append when a read needs one
             case events.CatchUpBegan():
                 self._change = call
             case events.ConfigurationChanged() if event.state.role is Role.LEADER:
