@@ -65,6 +65,11 @@ class Edit(NamedTuple):
 
 MAJORITY = ("replication.index_stored_on_majority", "int(state.configuration.reached_by_majority(state.match_index))")
 NO_NO_OP = Edit("election.become_leader", "append_no_op(state)", "pass")
+_ALL_IS_COMMITTED = "0 < state.commit_index == state.log.last_index"
+SKIPS_THE_NO_OP = NO_NO_OP._replace(new=f"{_ALL_IS_COMMITTED} or append_no_op(state)")
+SKIPS_THE_NO_OP_AND_READS = SKIPS_THE_NO_OP._replace(
+    also=Edit("reads.read_index", "== state.current_term:", f"== state.current_term or {_ALL_IS_COMMITTED}:")
+)
 ONE_AT_A_TIME = Edit(
     "membership.begin_joint_consensus_if_caught_up",
     "    state.catch_up = None",
@@ -401,6 +406,9 @@ WRONG = {
     "a read waits for a later round": Edit(
         "reads.leadership_is_confirmed", "newest >= read_round", "newest > read_round", STUCK, 3, PROGRESS_OF[8]
     ),
+    "a leader whose log is committed skips the no-op, but a read waits for it": SKIPS_THE_NO_OP._replace(
+        verdict=STUCK, steps=7, bounds=PROGRESS_OF[8]
+    ),
 }
 # For five servers only, so these are not among the others, which `explore` judges with every size.
 FLEXIBLE_QUORUMS = {
@@ -426,6 +434,7 @@ SAFE = {
         "configuration.Configuration.reached_by_majority", "(len(reached) - 1) // 2", "len(reached) // 2"
     ),
     "no no-op": NO_NO_OP,
+    "a leader whose log is committed skips the no-op, and reads without it": SKIPS_THE_NO_OP_AND_READS,
     "a candidate accepts entries without giving up its election": Edit(
         "replication.recognize_leader", "election.become_follower(state)", "pass"
     ),

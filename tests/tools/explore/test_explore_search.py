@@ -105,6 +105,8 @@ def test_an_edit_that_is_safe_within_the_default_bounds_is_not_accused(name):
         ),
         ("no no-op", first_with(spares=1, progress=True)),
         ("no no-op", first_with(reads=1, progress=True)),
+        ("a leader whose log is committed skips the no-op, and reads without it", first_with(reads=1, progress=True)),
+        ("a leader whose log is committed skips the no-op, and reads without it", first_with(spares=1, progress=True)),
         pytest.param(
             "one server at a time, once an entry of the leader's term is committed",
             WRONG["one server at a time"].bounds,
