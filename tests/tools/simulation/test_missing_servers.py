@@ -32,6 +32,12 @@ def first_failure(**plan):
     return next((result for result in results(**plan) if result.failure is not None), None)
 
 
+@pytest.fixture(autouse=True)
+def no_other_failover(monkeypatch):
+    """Leave out the later check that cuts off a leader: it finds some of these mistakes, too, with its own report."""
+    monkeypatch.setattr(recovery, "check_failover_without_a_write", lambda cluster: None)
+
+
 @pytest.fixture
 def sleepy_followers(monkeypatch):
     """A safe variant: a follower that knows a leader times out only after a client has asked it."""
