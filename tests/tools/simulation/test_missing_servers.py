@@ -2,6 +2,7 @@
 
 import math
 import re
+from itertools import islice
 
 import pytest
 from edited_rules import FLEXIBLE_QUORUMS, MAJORITY, WRONG, Edit
@@ -29,13 +30,10 @@ def results(servers=5, properties_only=True):
 
 
 def first_failure(**plan):
-    return next((result for result in results(**plan) if result.failure is not None), None)
-
-
-@pytest.fixture(autouse=True)
-def no_other_failover(monkeypatch):
     """Leave out the later check that cuts off a leader: it finds some of these mistakes, too, with its own report."""
-    monkeypatch.setattr(recovery, "check_failover_without_a_write", lambda cluster: None)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(recovery, "check_failover_without_a_write", lambda cluster: None)
+        return next((result for result in results(**plan) if result.failure is not None), None)
 
 
 @pytest.fixture
@@ -55,6 +53,10 @@ def sleepy_followers(monkeypatch):
     monkeypatch.setattr(ElectionThread, "due_at", due_at_if_asked)
     monkeypatch.setattr(redirect, "refuse_unless_leader", wake_and_refuse)
     return refuse
+
+
+def test_followers_may_sleep_until_a_read_or_a_write_wakes_them(sleepy_followers):
+    assert [result.report for result in islice(results(), 6) if result.failure] == []
 
 
 def test_followers_that_no_client_wakes_cannot_survive_one_crash(sleepy_followers, monkeypatch):
