@@ -111,7 +111,7 @@ def test_the_error_is_the_leaders_answer_whatever_the_other_servers_say_after_it
         for name, does in zip(addresses, doings.split()):
             if does != "down":
                 servers.enter_context(server_that(does, name, addresses))
-        with pytest.raises(NotExecuted, match="last error: the command is committed, but not applied"):
+        with pytest.raises(NotExecuted, match="^the leader gave no result .*error: the command is committed, but"):
             client.get("x")
 
 

@@ -101,6 +101,7 @@ DEFAULT_BOUNDS = (
     *_QUICK_OF_LATER_SECTIONS,
     _whole(4, commands=1, steps=14),  # Figure 8 without the no-op, which takes commands
     # The others, roughly by how long they take.
+    _whole(2, reads=1, progress=True),  # so that `--servers 3`, too, has a read after a failover
     _whole(2, changes=2, servers=2, restarts=True, progress=True),
     _whole(2, changes=1, spares=1, progress=True),
     _whole(2, changes=1, late=True, steps=8),

@@ -5,11 +5,11 @@ from itertools import permutations, takewhile
 from pathlib import Path
 
 import pytest
-from edited_rules import ONE_LEADER, RESTARTS, SAFE, STALE, STUCK, WRONG, Edit, first_with
+from edited_rules import ONE_LEADER, RESTARTS, SAFE, SKIPS_THE_NO_OP, STALE, STUCK, WRONG, Edit, first_with
 
 from raft_threads.learn.checks.properties import InvariantViolation
 from raft_threads.learn.explore import choices
-from raft_threads.learn.explore.bounds import DEFAULT_BOUNDS, QUICK_BOUNDS, Bounds
+from raft_threads.learn.explore.bounds import DEFAULT_BOUNDS, QUICK_BOUNDS, Bounds, bounds_with
 from raft_threads.learn.explore.outside_state import NoVerdict
 from raft_threads.learn.explore.printing import verdict_of
 from raft_threads.learn.explore.search import Search
@@ -182,3 +182,12 @@ def test_with_and_without_symmetry_the_search_reaches_the_same_states_up_to_name
     reduced, whole = reached(bounds, True, monkeypatch), reached(bounds, False, monkeypatch)
     assert set(reduced) == set(whole)
     assert len(set(reduced)) == len(reduced) < len(whole) / 4
+
+
+def test_with_three_servers_too_a_read_that_waits_for_a_skipped_no_op_is_found_unless_the_read_appends_it():
+    all_bounds = [bounds for bounds in bounds_with(3) if bounds.reads and bounds.progress]
+    appends = "if state.log.last_term < state.current_term: state.log.append_new(state.current_term, 'noop', b'')"
+    with SKIPS_THE_NO_OP.in_place():
+        assert verdict_of(search(*all_bounds).error)[0] == STUCK
+        with Edit("reads.begin_read", "state.reads.newest += 1", f"state.reads.newest += 1\n    {appends}").in_place():
+            assert search(*all_bounds) is None

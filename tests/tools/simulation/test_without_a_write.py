@@ -19,7 +19,7 @@ from raft_threads.state import Role
 
 pytestmark = pytest.mark.timeout(600)
 LEADER_IS_CUT_OFF = r"the cluster was idle, and then n\d, the leader, was cut off"
-AFTER_THE_FAULTS = "the faults have ended, with no write since"
+AFTER_THE_FAULTS = "the faults and the clients have stopped, with no write since"
 
 
 def results(seeds, servers=3, properties_only=True):
