@@ -157,7 +157,8 @@ def test_the_last_picture_of_an_election_has_nothing_of_later_sections():
 def test_a_server_that_waits_for_a_commit_is_not_said_to_use_a_configuration_before_that():
     records = first_loss(RULES["S6.6"]).recorded.records
     changes = [each for each in records if isinstance(each, events.ConfigurationChanged)]
-    assert {each.index for each in changes} == {2, 3} and all(each.index <= each.state.commit_index for each in changes)
+    assert all(each.index <= each.state.commit_index for each in changes)
+    assert [each.index for each in changes if each.server == "n1"] == [2, 3, 0], "a restart forgets what is committed"
 
 
 def test_if_a_readers_edit_removes_the_named_step_the_first_difference_is_marked(capsys):
