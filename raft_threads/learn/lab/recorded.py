@@ -51,12 +51,7 @@ def moments_of(trace: Trace) -> list[Moment]:
     moments.begin(run.servers)
     times = [round(second * 1e6) for second in run.seconds]
     is_printed = ORIGIN.items() <= trace.header.metadata.items()
-    ends = defaultdict(list)
-    for number, delivery in enumerate(run.deliveries, 1):
-        if delivery.sent is not None:
-            ends[delivery.sent].append((number, delivery, False))
-            if delivery.lost is not None:  # at once, if no thread waits for a reply any longer
-                ends[delivery.lost].append((number, delivery, True))
+    flights = _flights_by_position(run, times)
     for position, record in enumerate(run.records):
         now = times[position]
         try:
@@ -73,12 +68,24 @@ def moments_of(trace: Trace) -> list[Moment]:
         if is_printed and isinstance(record, (BecameLeader, EntriesAppended)) and record.state.role.value == "leader":
             match = moments.known[record.server].get("match") or {}  # a printed entry is a saved one
             moments.tell_of_changes(record.server, match={**match, record.server: record.state.last_log_index})
-        for number, delivery, is_lost in ends[position]:
-            end = delivery.received if delivery.received is not None else delivery.lost
-            details = {"lost": True} if is_lost else {"at": times[-1 if end is None else end], "left": 0}
-            route = [delivery.sender, delivery.receiver]
-            moments.tell(flight=number, ends=route, **details, **describe_message(delivery.reply or delivery.message))
+        for flight in flights[position]:
+            moments.tell(**flight)
     return moments.told
+
+
+def _flights_by_position(run: Run, times: Sequence[int]) -> defaultdict[int, list[Moment]]:
+    """Return the messages that leave, or are lost, at each record of `run`. `times` are those of the records."""
+    flights: defaultdict[int, list[Moment]] = defaultdict(list)
+    for number, delivery in enumerate(run.deliveries, 1):
+        if delivery.sent is None:
+            continue
+        route = [delivery.sender, delivery.receiver]
+        flight = {"flight": number, "ends": route, **describe_message(delivery.reply or delivery.message)}
+        end = delivery.received if delivery.received is not None else delivery.lost
+        flights[delivery.sent].append({**flight, "at": times[-1 if end is None else end], "left": 0})
+        if delivery.lost is not None:  # at once, if no thread waits for a reply any longer
+            flights[delivery.lost].append({**flight, "lost": True})
+    return flights
 
 
 def _tell_of_match(moments: Moments, event: ReplyReceived) -> None:
