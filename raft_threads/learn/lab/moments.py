@@ -48,6 +48,7 @@ class Moments:
         # Called after each new moment.
         self.after_each: Callable[[], None] = lambda: None
         self._now = now
+        self._for_the_next: Moment = {}
         self.begin([])
 
     def begin(self, servers: Sequence[str]) -> None:
@@ -80,8 +81,13 @@ class Moments:
         """Add a moment."""
         if (standings := self._standings_to_tell()) != self._standings_told:
             self._standings_told = details["standings"] = standings
-        self.told.append({"t": self._now(), **details, **({} if words is None else words._asdict())})
+        self.told.append({"t": self._now(), **self._for_the_next, **details, **(words._asdict() if words else {})})
+        self._for_the_next = {}
         self.after_each()
+
+    def tell_with_the_next(self, **details: Any) -> None:
+        """Add `details` to the next moment, so that the count of moments stays. That moment's own details prevail."""
+        self._for_the_next.update(details)
 
     def _standings_to_tell(self) -> dict[str, str]:
         """Return those of the servers that are not members. A script starts a server long before it adds it."""

@@ -1,8 +1,8 @@
 """The lab's player of stories: it tells the page what a figure, a scenario or the schedule of a rule says."""
 
 import io
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import AbstractContextManager, ExitStack, nullcontext
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from functools import partial
 from typing import Any
 
@@ -12,12 +12,13 @@ from raft_threads.learn.lab.captions import Captions
 from raft_threads.learn.lab.losses import tell_of_loss
 from raft_threads.learn.lab.moments import Moments
 from raft_threads.learn.lab.settings import STORIES, Settings
-from raft_threads.learn.lab.watching import Watcher
+from raft_threads.learn.lab.watching import Watcher, words_for_question
 from raft_threads.learn.lab.words import Words
 from raft_threads.learn.rules import RULES, Rule, play_schedule
 from raft_threads.learn.rules.story_player import Stop
 from raft_threads.learn.simulation.cluster import SimulatedCluster
 from raft_threads.learn.simulation.scheduler import Scheduler
+from raft_threads.server.network.client_messages import NotExecuted, NotLeader
 
 
 class TakenOver(BaseException):
@@ -49,6 +50,8 @@ class PageStage(StillStage):
         self._heading: tuple[str, str] | None = None
         self._notes: Mapping[str, str] | None = None
         self._is_taken_over = False
+        # Whether all clusters so far were checked. Figure 10 has one that is not, because it violates a property.
+        self._is_checked = True
 
     def play(self, cleanup: ExitStack) -> None:
         """Play the story to its end. Raises TakenOver at the scene or the moment of the settings."""
@@ -63,6 +66,9 @@ class PageStage(StillStage):
             self._heading = name.capitalize(), f"Read {story.read}"  # if it has none of its own
             story.play(StillShow(self, story.servers, self._settings.seed, cleanup))
         self._end_if_taken_over()
+        if self._settings.without and not rule and self._is_checked and not self.failures:
+            why = f"That does not make {self._settings.without} needless: one run tries only one order of events."
+            self._tell(Words("No property of Figure 3 was violated in this run", why, "", 2))
 
     def _play_schedule(self, rule: Rule) -> None:
         """Play the schedule that loses something without `rule`, and tell how it ends."""
@@ -99,6 +105,7 @@ class PageStage(StillStage):
     def watch(self, cluster: SimulatedCluster) -> None:
         """Tell the page all that happens in `cluster`."""
         self._moments.after_each = partial(self._interrupt_if_due, cluster.scheduler)
+        self._is_checked &= cluster.stream.checks
         self._watcher = self._watch(cluster)
 
     def _interrupt_if_due(self, scheduler: Scheduler) -> None:
@@ -160,6 +167,20 @@ class PageStage(StillStage):
         what = text.rstrip(".") if self._captions is None else self._captions.of_remark(self._remarks)
         self._tell(Words(what, "", "", 2), remark=True)
         self._remarks += 1
+
+    @contextmanager
+    def reading(self, server: str, key: str) -> Iterator[None]:
+        """Tell of a client's read, and of its answer. The block is expected to fail."""
+        words = words_for_question(server, f"read {key}", is_read=True).without(self._moments.without)
+        self._moments.tell_with_the_next(**words._asdict(), reads={"server": server, "key": key})
+        answer = "no answer"  # if the reader takes over in the meantime
+        try:
+            yield
+        except (NotLeader, NotExecuted) as refusal:
+            answer = "no: not leader" if isinstance(refusal, NotLeader) else "timed out"
+            raise
+        finally:
+            self._moments.tell_with_the_next(hears=answer)
 
     def check(self, what: str, holds: bool) -> None:
         """Tell the result of a check."""

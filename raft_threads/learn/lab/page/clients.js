@@ -51,6 +51,12 @@ export function followClient(state, moment) {
   state.asked = state.asked.map((asked) => (isOpen(asked) ? { ...asked, isGivenUp: true, answer: { says: "no answer", arrives: t } } : asked));
 }
 
+// A story's client reads without a message, and then hears how that has ended (stories.py).
+export function followRead(state, { reads, hears, t }) {
+  if (reads) state.asked = [...state.asked.slice(1 - KEPT), { client: "client", server: reads.server, says: `${reads.key}?`, arrives: t, isCall: true }];
+  if (hears) state.asked = state.asked.map((asked) => (asked.isCall && !asked.answer ? { ...asked, answer: { says: hears, arrives: t } } : asked));
+}
+
 // Note a message of a client, or for one. Return what stands on it; nothing if it is between servers.
 export function hear(state, { flight, ends: [from, to], at, left, lost, answers, ...message }) {
   const arrives = left || lost ? Infinity : at;

@@ -163,10 +163,11 @@ export class Player {
     return undefined;
   }
 
-  // Whether no message is on its way. What has changed the story stays in sight for a while, too.
+  // Whether no message is on its way, or only heartbeats while a client waits. What has changed the story stays in sight for a while, too.
   get isSilent() {
     const { told, took, flights } = this.story.state;
     if (this.time < told.findLast(({ size }) => size > 1)?.t + 2 * took) return false;
+    if (this.story.wait) return true;
     return ![...flights.values()].some(({ at, left, lost, isCut }) => (lost ? !isCut : !left) && at > this.time);
   }
 
