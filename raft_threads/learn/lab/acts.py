@@ -203,12 +203,14 @@ def join(run: Run, leader: str) -> None:
     known(run, [leader])
     removed = [server for server in _servers_that_are(run, REMOVED) if server != leader]
     if len(present(run)) >= MOST_SERVERS and removed:
-        _take_away(run, removed[0], "It was removed from the cluster, and the new server needs its place.")
+        # Stored links count on this choice.
+        leaves = next((server for server in removed if server in run.moments.standings.first_to_leave), removed[0])
+        _take_away(run, leaves, "It was removed from the cluster, and the new server needs its place.")
     join_again(run, _start_newcomer(run), leader)
 
 
-def join_again(run: Run, server: str, leader: str) -> None:
-    """Have the leader add a server that was started for that, and is not a member yet (§6)."""
+def retry(run: Run, server: str, leader: str) -> None:
+    """Have the leader add a server that was started for that, and is not a member yet (§6). Raises BadQuestion."""
     known(run, [server, leader])
     if run.moments.standings.of(server) == REMOVED:
         raise BadQuestion(f"{server} was removed, and its term may depose the leader; add a new server instead")
@@ -218,19 +220,33 @@ def join_again(run: Run, server: str, leader: str) -> None:
     if terms[server] > max(terms[member] for member in _servers_that_are(run, MEMBER)):
         deposes = f"{server} is in term {terms[server]}, so its reply would depose the leader (§5.1)"
         raise BadQuestion(f"{deposes}; stop it, and add a new server")
+    join_again(run, server, leader)
+
+
+def join_again(run: Run, server: str, leader: str) -> None:
+    """Do what `retry` does, whatever the standing of `server` is: that was judged when the link was made."""
+    known(run, [server, leader])
     place_beside_its_leader(run.cluster, run.moments, server, leader)
     _ask_to_add(run, server, leader)
 
 
-def stop(run: Run, server: str) -> None:
-    """Stop a server that is not a member, for good (§6). That makes room for another one."""
+def dismiss(run: Run, server: str) -> None:
+    """Stop a server that is not a member, for good (§6). That makes room for another one. Raises BadQuestion."""
     known(run, [server])
     standings = run.moments.standings
     if server not in run.moments.known or standings.of(server) not in OUTSIDE:
         raise BadQuestion(f"{server} is in the cluster, or is being added; only a server outside it can stop for good")
     if others := standings.may_still_add(server):
         raise BadQuestion(f"{server} may still become a member, because C_old,new is in the log of {listed(others)}")
-    _take_away(run, server, "It is not a member, so the cluster does not need it.")
+    stop(run, server)
+
+
+def stop(run: Run, server: str) -> None:
+    """Do what `dismiss` does, whatever the standing of `server` is: that was judged when the link was made."""
+    known(run, [server])
+    is_outside = run.moments.standings.of(server) in OUTSIDE
+    why = "It is not a member, so the cluster does not need it." if is_outside else "To the others, that is a crash."
+    _take_away(run, server, why)
 
 
 def add(run: Run, leader: str) -> None:
@@ -276,6 +292,6 @@ def ask(run: Run, text: str, server: str, request: Any) -> None:
 
 NAMES = (
     *"put get crash restart timeout cut-off cut heal lose hold slow pre-vote snapshot transfer".split(),
-    *"join join-again remove stop add".split(),
+    *"join retry remove dismiss join-again stop add".split(),
 )
 ACTS: dict[str, Callable[..., None]] = {name: globals()[name.replace("-", "_")] for name in NAMES}

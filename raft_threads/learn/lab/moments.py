@@ -11,11 +11,19 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any
 
-from raft_threads.configuration import Configuration, parse_configuration
+from raft_threads.configuration import Configuration
 from raft_threads.learn.diagrams.run import parts_left
-from raft_threads.learn.lab.standings import IGNORING, JOINING, MEMBER, NOT_ADDED, FutileElections, Standings
+from raft_threads.learn.lab.standings import (
+    IGNORING,
+    JOINING,
+    MEMBER,
+    NOT_ADDED,
+    FutileElections,
+    Standings,
+    log_at_start,
+)
 from raft_threads.learn.lab.words import Words, words_for
-from raft_threads.log import CONFIGURATION, LogEntry
+from raft_threads.log import LogEntry
 from raft_threads.messages import Reply, RequestVoteReply
 from raft_threads.server.events import environment, events
 from raft_threads.server.events.entry_text import command_text, member_sets, shortened, store_command_text
@@ -222,7 +230,7 @@ class Moments:
         """Return what `event` changes about the timer, the votes, and who may vote."""
         match event:
             case events.Restarted():
-                return {"votes": None, **configuration(_latest_configuration(event))}
+                return {"votes": None, **configuration(log_at_start(event).configuration)}
             case events.ElectionTimerSet():
                 will_elapse = event.timeout < LONGEST_TIMER
                 return {"timer": [self._now(), round(event.timeout * 1e6)] if will_elapse else None}
@@ -330,12 +338,6 @@ def _change_of_the_log(event: events.Event) -> list[Any]:
         case events.SnapshotInstalled() if not event.retained:
             return [first_kept]
     return []
-
-
-def _latest_configuration(event: events.Restarted) -> Configuration:
-    """Return the configuration that the server starts with: the latest in its log, or else the snapshot's (§6)."""
-    commands = [entry.command for entry in event.entries if entry.kind == CONFIGURATION]
-    return parse_configuration(commands[-1]) if commands else event.start.configuration
 
 
 def is_vote_in(term: int, reply: Reply) -> bool:

@@ -3,8 +3,11 @@
 A server's own configuration doesn't tell: a follower that is removed never gets C_new.
 """
 
+from contextlib import suppress
+
 from raft_threads.configuration import Configuration
 from raft_threads.learn.lab.words import Words
+from raft_threads.log import Log
 from raft_threads.server.events import environment, events
 from raft_threads.state import Role
 
@@ -29,6 +32,15 @@ _WHY_IT_RUNS = {
 }
 
 
+def log_at_start(event: events.Restarted) -> Log:
+    """Return the log that a server starts with, up to its first gap. Only another program's trace has gaps."""
+    log = Log(start=event.start)
+    with suppress(ValueError):
+        for entry in event.entries:
+            log.append(entry)
+    return log
+
+
 class Standings:
     """Follows the events of one cluster."""
 
@@ -37,6 +49,13 @@ class Standings:
         self._members: set[str] = set()
         self._index = -1
         self._members_ever: set[str] = set()
+        # The servers that this configuration adds, if it is C_old,new. Any later leader completes that change.
+        self._newcomers: set[str] = set()
+        # The servers that have read their configuration from their own log, at a restart.
+        self._restarted: set[str] = set()
+        # The removed servers that `join` stops first to make room. Stored links count on this: it lacks a server as
+        # long as only those in `_restarted` know that its removal is committed.
+        self.first_to_leave: set[str] = set()
         # By server: the configuration that it uses, after its index; and the new servers that it brings up to date.
         self._uses: dict[str, tuple[int, Configuration]] = {}
         self._learners: dict[str, tuple[str, ...]] = {}
@@ -50,35 +69,46 @@ class Standings:
         """Note what `record` changes."""
         if isinstance(record, events.Event):
             self._last_terms[record.server] = record.state.last_log_term
+            if record.state.role is Role.LEADER:  # the page crowns it with the last vote, before BecameLeader
+                self._leader = max(self._leader, (record.state.term, record.server))
         match record:
             case events.Restarted():
-                self._uses[record.server] = record.start.last_included_index, record.start.configuration
-                self._note_commit(record.server, record.start.last_included_index)
+                self._note_commit(record.start.last_included_index, record.start.configuration)
+                log = log_at_start(record)
+                self._uses[record.server] = log.configuration_index, log.configuration
+                self._restarted.add(record.server)
             case events.ConfigurationChanged():
                 self._uses[record.server] = record.index, record.configuration
+                self._restarted.discard(record.server)
                 self._learners.pop(record.server, None)
             case events.CommitAdvanced():
-                self._note_commit(record.server, record.state.commit_index)
+                index, configuration = self._uses[record.server]
+                if index <= record.state.commit_index:
+                    self._note_commit(index, configuration, is_from_a_restart=record.server in self._restarted)
                 if record.state.role is Role.LEADER:
                     self._commit_term = max(self._commit_term, record.state.term)
-            case events.BecameLeader():
-                self._leader = max(self._leader, (record.state.term, record.server))
             case events.CatchUpBegan():
                 self._learners[record.server] = record.learners
             case events.MembershipChangeGivenUp() | events.SteppedDown(was=Role.LEADER) | environment.Crashed():
                 self._learners.pop(record.server, None)
 
-    def _note_commit(self, server: str, commit_index: int) -> None:
-        index, configuration = self._uses[server]
-        if self._index < index <= commit_index and configuration.members:  # a new server starts without any
-            self._index, self._members = index, {member.id for member in configuration.members}
-            self._members_ever |= self._members
+    def _note_commit(self, index: int, configuration: Configuration, is_from_a_restart: bool = False) -> None:
+        """Note that the `configuration` at `index` is committed."""
+        if not configuration.members:  # a new server starts without any
+            return
+        members = {member.id for member in configuration.members}
+        if index > self._index:
+            self._index, self._members, self._newcomers = index, members, set(configuration.servers) - members
+            self._members_ever |= members
+        if not is_from_a_restart and index == self._index:
+            self.first_to_leave = self._members_ever - members
 
     def of(self, server: str) -> str:
         """Return the standing of `server`. Before the first one has started, all count as members."""
         if server in self._members or not self._members:
             return MEMBER
-        if self._leader[1] in self._adding(server) or any(server in each for each in self._learners.values()):
+        is_learner = any(server in each for each in self._learners.values())
+        if is_learner or server in self._newcomers or self._leader[1] in self._adding(server):
             return JOINING
         return REMOVED if server in self._members_ever else NOT_ADDED
 

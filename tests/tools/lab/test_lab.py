@@ -23,8 +23,9 @@ from raft_threads.learn.lab import page_files, web
 from raft_threads.learn.lab.command import main
 from raft_threads.learn.lab.differences import difference
 from raft_threads.learn.lab.engine import Engine
-from raft_threads.learn.lab.moments import Moment, shown
+from raft_threads.learn.lab.moments import Moment, servers_after, shown
 from raft_threads.learn.lab.puzzles import PUZZLES, Puzzle
+from raft_threads.learn.lab.recorded import moments_in as moments_in_files
 from raft_threads.learn.lab.recorded import moments_of
 from raft_threads.learn.lab.run import Run
 from raft_threads.learn.lab.settings import STORIES, Settings
@@ -528,6 +529,13 @@ def test_a_trace_gives_the_moments_of_its_run() -> None:
     assert any("has won the election" in moment.get("what", "") for moment in told)
     assert [moment["t"] for moment in told] == sorted(moment["t"] for moment in told)
     assert any("at" in moment for moment in told) and any(moment.get("lost") for moment in told)
+
+
+def test_another_programs_log_may_have_a_gap(tmp_path: Path) -> None:
+    """The lab leaves out an entry of term 0."""
+    lines = tmp_path / "all.txt"
+    lines.write_text(json.dumps({"server": "n1", "term": 1, "log": [1, 0, 1]}), encoding="utf-8")
+    assert servers_after(moments_in_files([str(lines)]))["n1"]["members"] == ["n1"]
 
 
 # The server

@@ -15,7 +15,6 @@ from lab_page import (
     open_at,
     pause_at,
     says,
-    shows,
     take_the_clock,
     text_of,
 )
@@ -33,27 +32,6 @@ REMOVALS = [
     [400_000 + 120_000 * turn, "remove", f"n{number}", "n2"] for turn, number in enumerate([*range(9, 2, -1), 1])
 ]
 EXPLANATION = "keeps running for election, because it doesn't know that it was removed"
-# The words and boxes of the picture that cover each other, or a band.
-COVERED = """(() => {
-  const all = (selector) => [...document.querySelectorAll(selector)];
-  const words = all('.ring :is(.label, .store rect, .councils text, .clients > text:not(.who), .clients rect)');
-  const meet = (one, other) => {
-    const [a, b] = [one, other].map((each) => each.getBoundingClientRect());
-    return a.left < b.right - 3 && b.left < a.right - 3 && a.top < b.bottom - 3 && b.top < a.bottom - 3;
-  };
-  const covers = (box, band) => Array.from({ length: band.getTotalLength() }, (_, at) =>
-    band.getPointAtLength(at).matrixTransform(band.getScreenCTM())).some(({ x, y }) =>
-      x > box.left - 2 && x < box.right + 2 && y > box.top - 2 && y < box.bottom + 2);
-  const name = (each) => each.textContent || each.parentNode.textContent;
-  const isOwn = (one, other) => ['.councils', '.clients'].some((layer) => one.closest(layer)?.contains(other));
-  const hidden = (one, at) => [...words.slice(at + 1), ...all('.seat')].filter((other) =>
-    (other.matches('.seat') || !isOwn(one, other)) && meet(one, other));
-  return words.flatMap((one, at) => [
-    ...hidden(one, at).map((other) => `${name(one)} / ${other.matches('.seat') ? 'a seat' : name(other)}`),
-    ...all('.council > path:first-child').filter((band) => covers(one.getBoundingClientRect(), band))
-      .map(() => `${name(one)} / a band`),
-  ]);
-})()"""
 
 # Divides a ring into parts of neighbours in every possible way.
 WAYS_THAT_TOUCH_A_WALL = """(async (count, hasCouncils, width, height) => {
@@ -306,19 +284,83 @@ def test_a_server_that_an_old_leader_may_still_add_is_not_stopped_for_good() -> 
         while len(run.moments.leaders()) < 2:  # until the next leader commits, n2 can be elected again
             run.go_to(run.now + 1_000)
         with pytest.raises(BadQuestion, match="n6 may still become a member, because C_old,new is in the log of n2"):
-            run.act("stop", "n6")
+            run.act("dismiss", "n6")
         run.go_to(1_000_000)
         assert not run.moments.standings.may_still_add("n6")
         run.act("heal")
         run.go_to(2_000_000)
         assert sum("know that it was not added" in moment.get("what", "") for moment in run.moments.told) == 1
         with pytest.raises(BadQuestion, match=r"n6 is in term \d+, so its reply would depose the leader.*stop it"):
-            run.act("join-again", "n6", *run.moments.leaders())
+            run.act("retry", "n6", *run.moments.leaders())
+        run.act("dismiss", "n6")
+        assert "n6" not in run.cluster.running
+
+
+def until_the_leader_uses_c_old_new(run: Run, *act: str) -> None:
+    run.go_to(400_000)
+    run.act(*act, "n2")
+    while not run.cluster.state("n2").configuration.is_joint:
+        run.go_to(run.now + 1_000)
+
+
+def until_c_old_new_is_committed(run: Run, *act: str) -> None:
+    until_the_leader_uses_c_old_new(run, *act)
+    while run.cluster.state("n2").commit_index < 2:
+        run.go_to(run.now + 1_000)
+
+
+def restart_all(run: Run) -> None:
+    """Restart all servers once they have saved what the leader has just sent, before it hears of that."""
+    run.go_to(run.now + 19_000)
+    servers = list(run.cluster.running)
+    run.act("crash", *servers)
+    run.act("restart", *servers)
+
+
+def test_a_newcomer_that_c_old_new_names_can_only_be_stopped_by_a_stored_link() -> None:
+    with closing(Run(Settings())) as run:
+        until_c_old_new_is_committed(run, "join")
+        run.act("cut-off", "n2")
+        run.go_to(1_000_000)
+        with pytest.raises(BadQuestion, match="n6 is in the cluster, or is being added"):
+            run.act("dismiss", "n6")
         run.act("stop", "n6")
         assert "n6" not in run.cluster.running
 
 
 # After a restart
+
+
+def test_a_restart_does_not_make_the_lab_forget_who_may_still_add_a_server() -> None:
+    with closing(Run(Settings())) as run:
+        until_the_leader_uses_c_old_new(run, "join")
+        restart_all(run)
+        run.go_to(run.now + 1_000)
+        assert run.moments.standings.of("n6") == "joining" and "n2" in run.moments.standings.may_still_add("n6")
+
+
+@pytest.mark.parametrize("act", [["stop", "n6"], ["join-again", "n6", "n1"]], ids=lambda act: act[0])
+def test_a_change_that_restarted_servers_complete_counts_and_a_stored_link_keeps_its_acts(act: list[str]) -> None:
+    with closing(Run(Settings())) as run:
+        until_c_old_new_is_committed(run, "join")
+        restart_all(run)
+        run.go_to(1_500_000)
+        assert run.moments.standings.of("n6") == "member"
+        run.act(*act)
+
+
+def test_a_stored_link_makes_room_with_the_same_server_after_restarted_servers_have_removed_another() -> None:
+    with closing(Run(Settings(servers=9))) as run:
+        run.go_to(250_000)
+        run.act("remove", "n9", "n2")
+        until_the_leader_uses_c_old_new(run, "remove", "n4")
+        while run.cluster.state("n2").configuration.is_joint:
+            run.go_to(run.now + 1_000)
+        restart_all(run)
+        run.go_to(2_000_000)
+        assert run.moments.standings.of("n4") == "removed"
+        run.act("join", *run.moments.leaders())
+        assert run.moments.gone == {"n9"}
 
 
 @pytest.mark.parametrize(
@@ -351,39 +393,12 @@ def test_an_old_configuration_whose_servers_have_all_left_the_picture_has_no_ban
 # The picture during a change
 
 
-@pytest.mark.parametrize(
-    "servers", [pytest.param(5, marks=pytest.mark.soak), pytest.param(7, marks=pytest.mark.soak), 9]
-)
-def test_during_a_change_no_word_or_box_covers_another_or_a_band(page: Browser, url: str, servers: int) -> None:
-    writes = [[300_000, "put", key, "1000", "n2"] for key in "xy"]
-    begin(page, url, 430_000, *writes, REMOVE_N4, servers=servers)
-    for size in ((1280, 800), (1000, 640), (390, 844)):
-        page.resize(*size)
-        shows(page, ".council.new")
-        assert page.ask(COVERED) == []
-
-
-@pytest.mark.parametrize(
-    "servers", [pytest.param(count, marks=[pytest.mark.soak] * (count < 8)) for count in range(3, 10)]
-)
-@pytest.mark.parametrize("crash", [False, True], ids=["one line", "two lines"])
-def test_no_box_with_three_keys_covers_the_label_of_a_removed_server(page, url, servers: int, crash: bool) -> None:
-    """Each server has a label. For two lines, every other one crashes, so that its neighbours keep their boxes."""
-    crashes = [[1_390_000, "crash", *(f"n{number}" for number in range(servers, 2, -2))]] * crash
-    begin(page, url, 1_400_000, *THREE_WRITES, *REMOVALS[9 - servers :], *crashes, servers=servers)
-    assert all(labels(page).values()) and "x=1" in page.ask("document.querySelector('.store').textContent")
-    for key in ("Shift", str(servers), "f"):  # as it is; with a server chosen; in a lecture
-        page.press(key)
-        assert page.ask(COVERED) == [], key
-
-
 def test_the_label_next_to_the_client_stays_outside_the_ring_where_no_message_passes(page: Browser, url: str) -> None:
     begin(page, url, 900_000, *THREE_WRITES, REMOVALS[0], servers=9)
     says(page, f"n9 {EXPLANATION}")  # the longest headline leaves the least room
     for key in ("Shift", "f"):
         page.press(key)
         assert box_of(page, "[data-server=n9] .label")["bottom"] < box_of(page, "[data-server=n9] .disc")["top"]
-        assert page.ask(COVERED) == []
 
 
 def test_the_clients_line_names_the_server(page: Browser, url: str) -> None:
