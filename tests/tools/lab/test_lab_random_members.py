@@ -12,11 +12,14 @@ from typing import Any
 import pytest
 from chromium import Browser
 from lab_page import headline, labels, let_time_pass, messages_across_a_wall, pause_at, take_the_clock, text_of
+from lab_properties import check_picture
 from web_site import local_lab
 
+from raft_threads.learn.lab.losses import leaders_by_term
 from raft_threads.learn.lab.moments import Moment
 from raft_threads.learn.lab.run import Run
 from raft_threads.learn.lab.settings import Settings
+from raft_threads.learn.lab.standings import OUTSIDE
 
 # Where the page offers acts: the menu to open, if any, and the buttons. Changes of members come most often.
 OFFERS = [
@@ -25,6 +28,8 @@ OFFERS = [
     *[("", "[data-offer]")] * 2,
     *[("", ".server-acts [data-do]")] * 3,
     ("server", ".menu button"),
+    ("server", "[data-do=snapshot]"),
+    ("", "[data-do=put]"),
     ("", "[data-do=heal], [data-do=put]"),
     ("", "[data-do=heal]"),
 ]
@@ -53,6 +58,12 @@ class Truth:
                 self._commit_index = index
                 self.members = {member.id for member in state.log.configuration_at(index).members} or self.members
                 self.members_ever |= self.members
+
+    def current_leaders(self) -> list[str]:
+        """Return the server that leads the newest term that has had a leader, unless it has stopped leading."""
+        terms = leaders_by_term(self.run.moments.told)
+        newest = max(terms, default=0)
+        return [each for each in self.run.moments.leaders() if self.run.cluster.state(each).current_term == newest]
 
 
 def click_any(page: Browser, dice: random.Random) -> str:
@@ -88,8 +99,11 @@ def check_walls(told: list[Moment]) -> None:
 
 def check_labels(page: Browser, truth: Truth) -> None:
     shown, cluster = labels(page), truth.run.cluster
-    assert int(text_of(page, "[data-menu=cluster]").split()[0]) == len(truth.members)
+    header = page.ask("document.querySelector('[data-menu=cluster]').textContent")  # a lecture hides it
+    assert int(header.split()[0]) == len(truth.members)
     assert truth.members | set(cluster.running) <= set(shown) and len(shown) <= 9
+    for leader in truth.current_leaders():
+        assert not any(shown[server].startswith(OUTSIDE) for server in cluster.state(leader).configuration.servers)
     for server, label in shown.items():
         assert ("removed" in label) == (server in truth.members_ever - truth.members), (server, label)
         assert ("crashed" in label) == (server not in cluster.running), (server, label)
@@ -100,6 +114,20 @@ def check_labels(page: Browser, truth: Truth) -> None:
             *cluster.state(server).configuration.servers,
         }:
             assert label in ("not started", "not added", "can’t vote") or "snapshot" in label, (server, label)
+
+
+def check_standings(told: list[Moment]) -> None:
+    """Also between two clicks, no moment puts a server outside the cluster that the newest leader counts."""
+    servers: dict[str, dict[str, Any]] = {}
+    standings, newest = {}, 0
+    for moment in told:
+        standings = moment.get("standings", standings)
+        servers.setdefault(moment.get("s", ""), {}).update(moment.get("set", {}))
+        leaders = [each for each in servers.values() if each.get("role") == "leader"]
+        newest = max([newest, *(leader["term"] for leader in leaders)])
+        for leader in (each for each in leaders if each["term"] == newest):
+            counted = [*leader["members"], *(leader["new_members"] or ())]
+            assert not any(standings.get(server) in OUTSIDE for server in counted), moment
 
 
 def check_answers(told: list[Moment]) -> None:
@@ -127,12 +155,17 @@ def test_after_any_clicks_walls_hold_labels_fit_and_each_act_is_answered(browser
             print(clicked, "|", headline(page), text_of(page, ".say p"))
             if clicked and page.ask("player.acts.length") == len(run.acts):
                 assert headline(page) == "That is not possible." and "failed" not in text_of(page, ".say p")
+            check_picture(page)
+            if dice.random() < 0.3:
+                page.press("f")  # a lecture, until the next click
             let_time_pass(page, dice.choice(PAUSES))
+            check_picture(page)
             truth.follow(*page.ask("[player.acts, player.frontier]"))
             check_labels(page, truth)
             assert not messages_across_a_wall(page)
         page.open("about:blank")
         run.go_to(run.now + 4_500_000)  # a client asks for a second at most, and then waits for three
         check_walls(run.moments.told)
+        check_standings(run.moments.told)
         check_answers(run.moments.told)
     assert not [line for line in page.complaints() if "status of 400" not in line]

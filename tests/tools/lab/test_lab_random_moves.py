@@ -14,6 +14,7 @@ from typing import Any
 import pytest
 from chromium import Browser
 from lab_page import WILLING_CLIPBOARD, box_of, pause_at
+from lab_properties import check_picture
 from web_site import local_lab
 
 from raft_threads.learn.lab.engine import Engine
@@ -157,6 +158,7 @@ def test_after_any_move_the_headline_belongs_to_the_picture(browser: Browser, le
             make(page, move, dice)
             before, seen = seen, look(page)
             print(f"{move!r}: {seen['headline']}", seen["run"], seen["acts"], seen["time"], seen["count"])
+            check_picture(page)
             told = moments_up_to(seen, engine)
             assert told[-1:] == ([seen["last"]] if seen["count"] else [])
             if seen["headline"] not in NOTICES.get(move, ()):
