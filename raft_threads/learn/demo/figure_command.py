@@ -58,7 +58,7 @@ class FigureStage(StillStage):
         self.paragraph("To stop in one of these functions:")
         self.line(MARGIN * 2 + hint(name, pdb=True))
         self.paragraph(
-            "At its prompt, type one of the lines that begin with b, and then c. All servers and their clock stand "
+            "At its prompt, type one of the lines with b above, and then c. All servers and their clock stand "
             f"still while you look, and cluster.show() draws them ({page('debugging.md')})."
         )
         self.paragraph(f"Read: {for_this_place(figure.read)}")

@@ -197,3 +197,12 @@ def test_the_tour_makes_way_for_the_events_while_a_server_is_outside_the_cluster
     )
     page.click("[data-offer=stop-n4]")
     shows(page, ".tour")
+
+
+def test_a_headline_does_not_count_a_server_that_has_lost_the_entry_in_a_crash_since(page: Browser, url: str) -> None:
+    acts = [[400_000, "join", "n2"], [502_000, "crash", *SIX], [502_000, "restart", *SIX]]
+    pause_at(page, url, 520_000, acts)
+    take_the_clock(page)
+    lines = "player.story.state.told.filter(({ what }) => /appends? entry 3/.test(what)).map(({ servers }) => servers)"
+    before, after = page.ask(lines)
+    assert before == ["n2"] and after and "n2" not in after
