@@ -12,6 +12,8 @@ from processes import ROOT
 from terminals import Terminal
 from walks import BY_HAND, TRACE, Walk
 
+pytestmark = pytest.mark.timeout(600)  # the first test waits for some 4,000 stops, and a screen at each
+
 # For each test, the stops that tell the story of its docstring, in their order. Each is a thread and a function.
 ABOUT = {
     "an_election": "n1/election-timer begin_election, n2/rpc-from-n1 grants_vote, n1/peer-n2 become_leader",
