@@ -159,6 +159,16 @@ def test_both_properties_hold_at_each_event_while_a_server_is_added(page: Browse
     assert text_of(page, "[data-menu=cluster]") == "6 servers"
 
 
+@pytest.mark.parametrize("servers", range(3, 10))
+def test_the_bands_of_a_change_keep_clear_of_the_widest_state_machines(page: Browser, url: str, servers: int) -> None:
+    """The first server that is up has the highest box, and here that is n2."""
+    acts = [*writes(300_000, 2, "100"), [390_000, "crash", "n1"], [400_000, "remove", "n3", "n2"]]
+    pause_at(page, url, 430_000, acts, servers=servers)
+    take_the_clock(page)
+    shows(page, ".council.new")
+    check_with_and_without_a_lecture(page)
+
+
 def test_the_checks_notice_a_covered_text_and_a_false_label(page: Browser, url: str) -> None:
     pause_at(page, url, 300_000)
     take_the_clock(page)
