@@ -474,10 +474,13 @@ def test_a_reload_keeps_the_first_screen_and_the_step_of_the_tour(page: Browser,
     says(page, "Click the server that will time out first")
     for key in "++ ":
         page.press(key)
+    page.until("document.querySelector('[data-do=next]:enabled')")
+    page.press(" ")  # a running cluster may redraw the card in the middle of the click
     click(page, "[data-do=next]:enabled")
-    page.press(" ")
+    is_at_step_2 = "document.querySelector('.tour')?.textContent.includes('step 2 of 6')"
+    page.until(f"{is_at_step_2} && history.state.tour.step == 1")
     page.reload()
-    page.until("document.querySelector('.tour')?.textContent.includes('step 2 of 6')")
+    page.until(is_at_step_2)
 
 
 def test_a_reload_keeps_the_lecture_mode_but_a_link_for_others_does_not_have_it(page: Browser, url: str) -> None:
