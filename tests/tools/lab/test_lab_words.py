@@ -474,13 +474,34 @@ def test_a_reload_keeps_the_first_screen_and_the_step_of_the_tour(page: Browser,
     says(page, "Click the server that will time out first")
     for key in "++ ":
         page.press(key)
-    page.until("document.querySelector('[data-do=next]:enabled')")
-    page.press(" ")  # a running cluster may redraw the card in the middle of the click
     click(page, "[data-do=next]:enabled")
     is_at_step_2 = "document.querySelector('.tour')?.textContent.includes('step 2 of 6')"
     page.until(f"{is_at_step_2} && history.state.tour.step == 1")
     page.reload()
     page.until(is_at_step_2)
+
+
+def test_a_reload_keeps_the_tour_and_the_lecture_mode_while_the_run_goes_on(page: Browser, url: str) -> None:
+    open_first_screen(page, url)
+    for key in " f":
+        page.press(key)
+    page.until("history.state?.isLecture")
+    page.ask("""window.isOld = true, requestAnimationFrame = (frame) => {
+      requestAnimationFrame = () => {};
+      location.reload();
+      frame(performance.now() + 2000);  // the new page is slow to come
+    }""")
+    page.until("!window.isOld && document.querySelector('[data-server]')")
+    assert page.ask("document.body.matches('.lecture')")
+    assert "step 1 of 6" in page.ask("document.querySelector('.tour').textContent")
+
+
+def test_the_address_follows_the_run_again_if_the_reader_stays_after_all(page: Browser, url: str) -> None:
+    open_first_screen(page, url)
+    page.until("location.hash")
+    page.ask("window.before = location.hash, dispatchEvent(new Event('beforeunload'))")
+    page.press(" ")
+    page.until("location.hash != window.before")
 
 
 def test_a_reload_keeps_the_lecture_mode_but_a_link_for_others_does_not_have_it(page: Browser, url: str) -> None:
