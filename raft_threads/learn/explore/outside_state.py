@@ -5,7 +5,8 @@ The search goes back and forth between runs. It can't take such a variable along
 
 import os
 from collections.abc import Iterator
-from types import FunctionType
+from contextlib import suppress
+from types import FunctionType, ModuleType
 from typing import Any
 
 from raft_threads import compaction, configuration, election, log, membership, messages, reads, replication, state
@@ -42,8 +43,12 @@ def _variables() -> dict[tuple[str, str], str]:
 
 def _contents(owner: Any, module: str, prefix: str = "") -> Iterator[tuple[str, str]]:
     """Yield the attributes of `owner` as text. Also look into the classes, objects and functions of its `module`."""
-    for name, value in vars(owner).items():
+    for name, value in list(vars(owner).items()):
         if not name.startswith("__"):
+            if isinstance(owner, ModuleType):
+                # A `lazy import` changes its variable at the first use, so use it now. If that fails, so will a rule.
+                with suppress(Exception):
+                    value = getattr(owner, name)
             yield prefix + name, repr((value, value.__defaults__) if isinstance(value, FunctionType) else value)
             is_its_own = getattr(value, "__module__", None) == module and hasattr(value, "__dict__")
             if is_its_own and not prefix:
