@@ -10,7 +10,7 @@ from raw_sockets import PATIENCE, Listening, free_addresses
 
 from raft_threads import Client, NotExecuted, parse_cluster
 from raft_threads.learn.simulation.client import SimulatedConnection
-from raft_threads.server.client import leader_requests
+from raft_threads.server.client import cluster_status, leader_requests
 from raft_threads.server.network import dialling
 from raft_threads.server.network.client_messages import (
     Outcome,
@@ -70,6 +70,8 @@ def two_rounds(monkeypatch):
     monkeypatch.setattr(leader_requests, "FIRST_BACKOFF", 600)
     monkeypatch.setattr(leader_requests, "LONGEST_BACKOFF", math.inf)
     monkeypatch.setattr(HastyClock, "sleep", lambda clock, seconds: None)
+    for module in leader_requests, cluster_status:  # so a leader that is named, but down, has only just died
+        monkeypatch.setattr(module, "FORGET_A_DEAD_LEADER", math.inf)
     return {"timeout": 1000, "runtime": Runtime(random=FirstThrow(), time=HastyClock())}
 
 

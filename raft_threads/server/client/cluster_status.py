@@ -4,9 +4,15 @@ The client's list may be out of date or wrong. So the leader says which servers 
 """
 
 from collections.abc import Mapping
+from contextlib import suppress
 from itertools import permutations
 
-from raft_threads.server.client.leader_requests import LONGEST_ATTEMPT_TIMEOUT, Deadline
+from raft_threads.server.client.leader_requests import (
+    FORGET_A_DEAD_LEADER,
+    LONGEST_ATTEMPT_TIMEOUT,
+    Deadline,
+    out_of_reach,
+)
 from raft_threads.server.client.one_cluster import other_clusters
 from raft_threads.server.client.server_reports import ServerReport, ask_each, ask_server
 from raft_threads.server.events.sentences import SECTION_ON_REPLACING
@@ -39,6 +45,8 @@ class ClusterStatus:
         self._without_members: set[str] = set()
         # By server: the data directories that it has heard of.
         self._directories: dict[str, dict[str, str]] = {}
+        # The address of the follower that has sent us on to the leader, and its answer, until that leader answers.
+        self._redirect: tuple[str, Refusal] | None = None
 
     def collect(self) -> tuple[list[ServerReport], list[str]]:
         """Return a report for each server, and a line for everything that the reports can't show."""
@@ -48,6 +56,21 @@ class ClusterStatus:
             reports = self._reports_of_members(members, reports)
         notes = [self._note_on(report, members) for report in reports.values()]
         return list(reports.values()), [note for note in notes if note] + self._rejections(list(reports.values()))
+
+    def leader_out_of_reach(self, reports: list[ServerReport]) -> list[str]:
+        """Return a line if `collect` got no answer from the leader, and a follower goes on naming that leader."""
+        if self._redirect is None:
+            return []
+        follower, redirect = self._redirect
+        leader = redirect.leader_id or ""
+        followers = [each.id for each in reports if each.status and each.status.leader == leader]
+        deadline = Deadline(self._step_timeout, self._runtime)
+        if followers and deadline.remaining() > FORGET_A_DEAD_LEADER:
+            self._runtime.time.sleep(FORGET_A_DEAD_LEADER)
+            with suppress(CannotConnect, ConnectionLost):
+                if self._ask_for_members(follower, deadline) == redirect:
+                    return [out_of_reach(followers, leader, str(self._listed.get(leader, redirect.leader_address)))]
+        return []
 
     def _rejections(self, reports: list[ServerReport]) -> list[str]:
         """Return a line for each server that rejects another one's directory, although both look healthy."""
@@ -86,7 +109,9 @@ class ClusterStatus:
         try:
             answer = self._ask_for_members(best_informed, deadline)
             if isinstance(answer, Refusal) and answer.leader_address:
+                self._redirect = best_informed, answer
                 answer = self._ask_for_members(answer.leader_address, deadline)
+                self._redirect = None
             if isinstance(answer, MembersReply):
                 return _addresses_in(answer)
         except CannotConnect, ConnectionLost, ValueError:  # ValueError: the servers have no addresses

@@ -8,8 +8,10 @@ from collections.abc import Iterable
 from contextlib import suppress
 
 from raft_threads.server.network.addresses import Address
+from raft_threads.server.network.client_messages import Refusal
 from raft_threads.server.network.connection import CannotConnect, Connect, Connection
 from raft_threads.server.network.dialling import means_down
+from raft_threads.server.network.wire import Message
 from raft_threads.server.system.runtime import Runtime
 
 # How often a client asks a new leader whether the cluster has an id by now (seconds).
@@ -75,21 +77,26 @@ class LeaderConnections:
         That is `hint` if given, or the last known leader, or the next server in turn. Connect within `timeout` seconds,
         and wait as long for its Welcome. Raises CannotConnect. Enter the server into `seen`, without an answer yet.
         """
+        seen = seen or Seen()
         with self._lock:
             address = hint or self._leader or self._next_in_turn()
             kept = self._kept_connection(address)
-        if seen is not None:
-            seen.asked.setdefault(address, False)
-            seen.last_asked = address
+            if address == self._leader:
+                seen.reached.add(address)
+        seen.asked.setdefault(address, False)
+        seen.last_asked = address
         if kept is not None:
             return address, kept
+        began = self._time.monotonic()
         try:
             connection = self._connect(address, timeout)
         except CannotConnect as error:
-            if seen is not None and means_down(error.__cause__):
+            if means_down(error.__cause__):
                 seen.asked[address] = False  # it is down now, even if it has answered before
+            seen.note_failure(address, began, error)
             self.did_not_lead(address, None)
             raise
+        seen.reached.add(address)
         return address, connection
 
     def _next_in_turn(self) -> Address:
@@ -183,6 +190,23 @@ class Seen:
         self.knows_cause = False
         # The error for an address at which another user's program listens, if the call has met one.
         self.other_user = ""
+        # By address: the leader that this server has named in its latest answer.
+        self.named_leaders: dict[Address, str | None] = {}
+        # By address: since when we have failed to connect to it, and the latest error.
+        self.unreachable: dict[Address, tuple[float, str]] = {}
+        # The addresses that have worked: in this call, or as the leader's in an earlier one.
+        self.reached: set[Address] = set()
+
+    def note_answer(self, address: Address, answer: Message) -> None:
+        """Note that the server at `address` has answered, and whom it takes for the leader."""
+        self.asked[address] = True
+        self.named_leaders[address] = answer.leader_id if isinstance(answer, Refusal) else None
+        self.reached.add(address)
+
+    def note_failure(self, address: Address, began: float, error: Exception) -> None:
+        """Note that an attempt to connect has failed, which `began` at that time."""
+        since, _ = self.unreachable.get(address, (began, ""))
+        self.unreachable[address] = since, str(error)
 
     def lacks_a_majority_of(self, servers: set[Address]) -> bool:
         """Return whether the call has tried all `servers`, and neither a leader nor more than half have answered."""
