@@ -7,7 +7,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
 from fake_cluster import FirstThrow, HastyClock, ok
-from raw_sockets import PATIENCE, Listening, free_addresses
+from raw_sockets import PATIENCE, Listening, RawServer, free_addresses
 
 from raft_threads import Client, NotExecuted
 from raft_threads.learn.simulation.client import client_of
@@ -67,6 +67,15 @@ def test_a_call_names_the_leader_and_its_silent_port():
     with follower("n1", addresses), follower("n3", addresses), socket.create_server(addresses["n2"]):
         failure = failure_of_a_read(addresses, PATIENCE)
     assert f"n2 as the leader, but we can't reach it at {addresses['n2']}" in failure
+
+
+@pytest.mark.usefixtures("patient_clients")
+def test_a_call_names_the_leader_whose_port_is_forwarded_to_nothing():
+    with RawServer(lambda connection: connection.close()) as forwarded:
+        addresses = {**free_addresses("n1"), "n2": forwarded.address}
+        with follower("n1", addresses):
+            failure = failure_of_a_read({"n1": addresses["n1"]})
+    assert f"n1 names n2 as the leader, but we can't reach it at {forwarded.address}" in failure
 
 
 @pytest.mark.usefixtures("patient_clients")
