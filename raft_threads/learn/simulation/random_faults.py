@@ -1,6 +1,5 @@
 """A block of a scenario under random faults (§5.5), in which any of its methods may fail on sound servers."""
 
-from bdb import BdbQuit
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
@@ -13,6 +12,7 @@ from raft_threads.learn.simulation.disk import DiskBehaviour
 from raft_threads.learn.simulation.network import CLEAR, Weather
 from raft_threads.learn.simulation.policies import CALM, Tendencies
 from raft_threads.server.network.client_messages import NoResult, QueryFailed
+from raft_threads.server.system.runtime import has_left_the_debugger
 
 
 class RandomFaults:
@@ -112,7 +112,7 @@ class RandomFaults:
         try:
             yield
         except Exception as error:
-            if cluster.scheduler.failed_task is None and not isinstance(error, BdbQuit):  # else the run has ended
+            if cluster.scheduler.failed_task is None and not has_left_the_debugger(error):  # else the run has ended
                 repair()
             raise
         repair()

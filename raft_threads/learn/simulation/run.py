@@ -3,7 +3,6 @@
 import random
 import time
 import traceback
-from bdb import BdbQuit
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from functools import partial
@@ -28,6 +27,7 @@ from raft_threads.learn.simulation.stuck_leaders import StuckLeaders
 from raft_threads.learn.simulation.workload import Workload
 from raft_threads.server.events.trace import TraceWriter, Writable
 from raft_threads.server.safeguards.impossible_messages import SafetyViolation
+from raft_threads.server.system.runtime import has_left_the_debugger
 
 TRY_PROPERTIES_ONLY = f"{ONLY_A_DEPARTURE} add --properties-only."
 ALL = "all"
@@ -131,9 +131,9 @@ class Simulation:
                 check_recovery(cluster, workload, self._chaos, only_one_missing=plan.properties_only)
             self.operations = len(workload.history.operations())
             workload.history.check()
-        except BdbQuit:  # `q` at a breakpoint is no failure of the seed
-            raise
         except Exception as failure:
+            if has_left_the_debugger(failure):  # that is no failure of the seed
+                raise
             return failure
         return None
 
