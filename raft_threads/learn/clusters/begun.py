@@ -4,7 +4,7 @@ from bdb import BdbQuit
 from collections.abc import Callable
 
 from raft_threads.server.network.client_messages import NoResult
-from raft_threads.server.system.runtime import Runtime
+from raft_threads.server.system.runtime import Runtime, has_left_the_debugger
 
 
 class Begun[T]:
@@ -32,7 +32,7 @@ class Begun[T]:
         """Wait for the end; return the exception that ended it, if any."""
         self._thread.join()
         self._unseen.pop(self, None)
-        if isinstance(self._error, BdbQuit):  # `q` at a breakpoint is no outcome of the call
+        if self._error is not None and has_left_the_debugger(self._error):  # `q` at a breakpoint is no outcome of the call
             raise self._error
         return self._error
 

@@ -1,6 +1,5 @@
 """Plays a schedule: with all rules, without one, or with the functions that a learner has written."""
 
-from bdb import BdbQuit
 from collections.abc import Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass
@@ -16,6 +15,7 @@ from raft_threads.learn.simulation.timings import QUICK
 from raft_threads.server.events.events import Observer
 from raft_threads.server.events.trace import Header, Trace
 from raft_threads.server.safeguards.impossible_messages import SafetyViolation
+from raft_threads.server.system.runtime import has_left_the_debugger
 
 
 @dataclass
@@ -49,9 +49,9 @@ def play(
         player.start(cluster)
         try:
             outcome.ending = schedule.play(cluster)
-        except BdbQuit:
-            raise
         except Exception as error:
+            if has_left_the_debugger(error):
+                raise
             outcome.error, outcome.lost = error, loss_in(error)
         finally:
             player.stop()
