@@ -167,7 +167,7 @@ class PreVoteBegan(Event):
     """The server asks whether the others would vote for it (Diss. §9.6)."""
 
     def words(self) -> Words:
-        why = "Its term stays as it is until a majority says yes."
+        why = "It starts an election only if a majority says yes."
         return Words("asks for pre-votes", "pre-vote", why, mark="election")
 
 
