@@ -14,7 +14,7 @@ from raft_threads.messages import AppendEntriesReply
 @pytest.mark.rule("F2.Leaders.3.2")
 def test_the_leader_retries_with_earlier_entries_until_the_follower_agrees():
     """F2.Leaders.3.2: After a rejection, the leader decrements next_index, and sends entries from there."""
-    n1, n2 = leader(1, 1, 1, 4, 4), server(1, 1, 1, 4, id="n2", current_term=1)
+    n1, n2 = leader(1, 1, 1, 4, 4), server(1, 1, 1, 4, id="n2")
     request, refusal = append_entries(term=4, prev=(5, 4)), AppendEntriesReply(4, False, None, 5)
 
     replication.handle_append_entries_reply(n1, "n2", request, refusal)

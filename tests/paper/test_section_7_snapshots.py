@@ -136,8 +136,8 @@ def test_without_entries_in_its_log_a_new_leader_continues_after_the_last_includ
 )
 def test_a_snapshot_has_the_configuration_that_was_the_latest_there(last_applied, latest):
     """S7.3: A snapshot stores the configuration as of its last entry, not an earlier or a later one."""
-    n1 = configured(LATER, after=(5, 1))
-    n1.log.append(entries_of(2, first_index=7)[0])
+    n1 = configured(LATER, after=(5, 1), commit_index=last_applied)
+    n1.log.append(entries_of(1, first_index=7)[0])
     n1.last_applied = last_applied
 
     metadata = compaction.snapshot_metadata(n1)
