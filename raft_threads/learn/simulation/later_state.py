@@ -1,7 +1,8 @@
 """The lines of `cluster.show()` and `break` for what §6 to §8 add to Fig. 2: members, snapshots, sessions, redirects.
 
 Each kind of line appears only once its section has come into play, so a reader of §5 sees none. Servers that agree
-share a line. Nothing here calls a rule, because a student may have put a breakpoint or a slip in any of them.
+share a line. They come from fields, because a student may have put a slip in any rule. The one exception is
+`State.configuration` (S6.6): the members to show are those that the server counts, even if that rule is wrong.
 """
 
 import sys
@@ -110,30 +111,42 @@ def contents(machine: object) -> list[str]:
 
 
 def _reasons(nodes: Sequence[Node]) -> list[Fact]:
-    """Return what a server decides by just now: about a removed server (§6), a snapshot (§7), or a client (§8)."""
+    """Return what a server decides by just now: about a removed server (§6), a snapshot, a client, or a pre-vote."""
     frames = (frame for innermost in sys._current_frames().values() for frame in stack_of(innermost))
     asked = [each.f_locals.get("monitor") for each in frames if each.f_code.co_name == "refuse_unless_leader"]
     candidates = {node.state.id for node in nodes if node.state.role is Role.CANDIDATE}
-    return [(node.state.id, text) for node in nodes for text in _reasons_of(node.monitor, asked, candidates)]
+    is_pre_vote = any(node.state.extensions.pre_votes for node in nodes)
+    facts = []
+    for node in nodes:
+        may_deny = is_pre_vote or not candidates <= set(node.state.configuration.servers)
+        facts += [(node.state.id, text) for text in _reasons_of(node.monitor, asked, may_deny)]
+    return facts
 
 
-def _reasons_of(monitor: Monitor, asked: Sequence[object], candidates: set[str]) -> Iterator[str]:
+def _reasons_of(monitor: Monitor, asked: Sequence[object], may_deny: bool) -> Iterator[str]:
     state, threshold = monitor.state, monitor.options.snapshot_threshold
-    if not candidates <= set(state.configuration.servers) and (heard := _last_heard(monitor)):
-        yield f"heard from {heard} (the minimum election timeout is {monitor.timing.election_timeout_min * 1000:g} ms)"
+    if may_deny and (contact := _recent_contact(monitor)):
+        yield f"{contact} (the minimum election timeout is {monitor.timing.election_timeout_min * 1000:g} ms)"
     if threshold is not None and state.log.size_bytes >= threshold:
         yield f"its log has {state.log.size_bytes} bytes, and the threshold for a snapshot is {threshold}"
     if monitor in asked and state.role is not Role.LEADER:
         yield f"has a client's request, but takes {state.leader_id or 'no server'} for the leader"
-    if monitor.waiting.reads and state.log.term_at(state.commit_index) != state.current_term:
-        yield "has not committed its no-op yet, so it can't know what is committed"
+    if monitor.waiting.reads and (index := monitor.waiting.reads[0].index) > state.commit_index:
+        yield f"a read waits for entry {index}, but commit_index is {state.commit_index}"
 
 
-def _last_heard(monitor: Monitor) -> str:
-    """Return when a follower has last heard from its leader, or a leader from its followers; blank without a leader."""
-    state, contacts = monitor.state, monitor.contacts
-    if state.leader_id is None:
+def _recent_contact(monitor: Monitor) -> str:
+    """Return the times that make a server say no to a candidate: those within the minimum election timeout.
+
+    Older ones may be made up, because `time_out` moves them back. A leader's need not be those of answers, because it
+    counts a peer's silence only from its own election.
+    """
+    state, contacts, now = monitor.state, monitor.contacts, monitor.now()
+    since = now - monitor.timing.election_timeout_min
+    if state.role is Role.LEADER:
+        recent = {peer: now - when for peer, when in contacts.answered_at().items() if when >= since}
+        silences = ", ".join(f"{peer} as silent for {seconds * 1000:.0f} ms" for peer, seconds in recent.items())
+        return silences and f"counts {silences}"
+    if state.leader_id is None or contacts.heard_from_leader_at <= max(since, 0.0):  # 0 means never
         return ""
-    of_follower = {f"leader {state.leader_id}": contacts.heard_from_leader_at}
-    times = contacts.answered_at() if state.role is Role.LEADER else of_follower
-    return ", ".join(f"{server} {(monitor.now() - when) * 1000:.0f} ms ago" for server, when in times.items())
+    return f"heard from a leader {(now - contacts.heard_from_leader_at) * 1000:.0f} ms ago"

@@ -7,8 +7,9 @@ import by_hand
 import pytest
 from by_hand import ByHand
 from own_programs import Counter
+from red_tests import as_at_a_prompt
 
-from raft_threads import membership
+from raft_threads import election, membership
 from raft_threads.configuration import Configuration, Member
 from raft_threads.learn.figures import FIGURES
 from raft_threads.learn.rules.servers_on_the_stack import ServersOnTheStack
@@ -102,6 +103,18 @@ def test_messages_under_way_held_back_and_cut_off_and_why_a_server_has_stopped(
     cluster.disks["n2"].behaviour = DiskBehaviour(failing=True)
     cluster.run_for(1)
     assert "n2: has stopped: cannot write to data directory n2: fsync failed" in shown(cluster, capsys)[2]
+    _, logs, states, *_ = shown(cluster, capsys)
+    assert logs[2].startswith("n2 stopped, term ") and states[2].startswith("n2 stopped ")
+
+
+def test_without_checks_an_entry_still_counts_as_committed_when_only_a_snapshot_knows_it(capsys) -> None:
+    with SimulatedCluster(checks=False) as cluster:
+        cluster.put("x", "1", via=cluster.elect("n1"))
+        cluster.reach("n2", last_index=2)
+        cluster.crash("n2")
+        cluster.crash("n3")
+        cluster.take_snapshot("n1")
+        assert shown(cluster, capsys)[1][2] == "n2 down, term 1 [1 no-op] [1 x=1]"
 
 
 def test_of_a_long_log_it_draws_the_last_entries_that_fit(
@@ -132,14 +145,14 @@ def test_it_names_a_waiting_read_its_round_and_who_has_answered_that_round(capsy
         cluster.turn(thread)
 
     def about_reads() -> list[str]:
-        return [line for line in shown(cluster, capsys)[1] if "read" in line]
+        return [line for line in shown(cluster, capsys)[1] if "read" in line or "heartbeats" in line]
 
     assert about_reads() == []
     cluster.node("n1")._begin_read(get_command("x"))
     waits = "n1: a read needs a majority for round 1, and last_applied >= 1"
-    assert about_reads() == ["n1: heartbeats for reads: round 1, answered n2=0 n3=0", waits]
+    assert about_reads() == ["n1: heartbeats: round 1, answered n2=0 n3=0", waits]
     cluster.turn("n1/peer-n2")
-    assert about_reads() == ["n1: heartbeats for reads: round 1, answered n2=1 n3=0", waits]
+    assert about_reads() == ["n1: heartbeats: round 1, answered n2=1 n3=0", waits]
     cluster.turn("n1/apply")
     assert waits not in about_reads()
 
@@ -152,7 +165,7 @@ def test_of_many_waiting_reads_it_names_the_oldest(
     for _ in range(5):
         cluster.node("n1")._begin_read(get_command("x"))
     assert [line for line in shown(cluster, capsys)[2] if "state machine" not in line][-5:] == [
-        "n1: heartbeats for reads: round 5, answered n2=0 n3=0",
+        "n1: heartbeats: round 5, answered n2=0 n3=0",
         *(f"n1: a read needs a majority for round {number}, and last_applied >= 2" for number in (1, 2, 3)),
         "n1: and 2 more",
     ]
@@ -199,6 +212,42 @@ def test_servers_that_agree_share_a_line_for_members_snapshot_state_machine_and_
         "n1 n2 n3 n4: state machine x=two\\nlines",
         "n1 n2 n3 n4: session 2 remembers the reply to #1",
     } <= set(lines), lines
+
+
+def test_a_time_that_a_figure_has_moved_back_is_not_shown(monkeypatch) -> None:
+    """S5 is a candidate, and no member for S1 and S2. `time_out` has made their last contact 1000 s old."""
+
+    class Looker(Player):
+        def watch(self, cluster: SimulatedCluster) -> None:
+            self.cluster = cluster
+
+    def look_and_lead(state: State) -> None:
+        if state.id == "S5":
+            with as_at_a_prompt():
+                lines.extend(later(player.cluster))
+        become_leader(state)
+
+    lines, player, become_leader = [], Looker(), election.become_leader
+    monkeypatch.setattr(election, "become_leader", look_and_lead)
+    try:
+        FIGURES["figure-10"].play(player)
+    finally:
+        player.stop()
+    assert "S1 S2: members S1 S2 S3" in lines and not [line for line in lines if " ms" in line]
+
+
+def test_a_new_leader_is_not_said_to_have_heard_from_a_server_that_is_down(capsys) -> None:
+    """n4 is no member, and a candidate. n2 counts the silence of its peers from its election on."""
+    cluster = ByHand()
+    cluster.start_new("n4")
+    election.begin_election(cluster.state("n4"))
+    cluster.crash("n1")
+    cluster.now = 1.0
+    cluster.turn("n2/election-timer")
+    cluster.turn("n2/peer-n3")
+    cluster.now += 0.010
+    (line,) = (line for line in shown(cluster, capsys)[1] if " ms" in line)
+    assert line.startswith("n2: counts n1 as silent for 10 ms, n3 as silent for 10 ms (")
 
 
 def test_a_state_machine_of_ones_own_is_not_called(capsys) -> None:
