@@ -7,11 +7,10 @@ from typing import TYPE_CHECKING
 from raft_threads.cli.docstrings import docstring_of
 from raft_threads.cli.hints import hint
 from raft_threads.cli.output_files import refuse_unwritable
-from raft_threads.cli.paragraphs import MARGIN, continued, indented, wrapped
+from raft_threads.cli.paragraphs import MARGIN, WIDTH, continued, indented, wrapped
 from raft_threads.cli.paths import user_path
 from raft_threads.learn.checks.properties import LINEARIZABILITY
 from raft_threads.learn.diagrams.command import write_svg
-from raft_threads.learn.diagrams.log_drawing import LEGEND
 from raft_threads.learn.diagrams.run import Run
 from raft_threads.learn.diagrams.text import LEGEND as TEXT_LEGEND
 from raft_threads.learn.diagrams.text import Note, draw_text
@@ -26,6 +25,8 @@ from raft_threads.server.system.streams import aligned
 
 if TYPE_CHECKING:
     from raft_threads.learn.rules.play_schedule import Outcome
+
+EARLIER_STATES = "These states show it. They may be earlier than those in the picture:"
 
 
 def main(argv: list[str]) -> int:
@@ -90,8 +91,8 @@ def perform(rule: Rule, schedule: Schedule, diagram: Path | None, whole: bool) -
         print("\n".join(["", *wrapped(" ".join(rule.other_losses))]))
     if schedule.then and outcome.lost is not None:
         with rule.left_out():
-            end = play(schedule, outcome.seed, checks=False, to_the_end=True).cluster
-        print("\n".join(["", "If the run continues:", *wrapped(schedule.then), "", *indented(end.picture())]))
+            end = play(schedule, outcome.seed, checks=False, to_the_end=True)
+        print("\n".join(["", "If the run continues:", *wrapped(schedule.then), "", *picture(end)]))
     if diagram is not None:
         records = [each for each in outcome.recorded.records if not isinstance(each, Note)]
         recorded = Run(Trace(outcome.recorded.header, records))
@@ -106,6 +107,7 @@ def story(rule: Rule, schedule: Schedule, outcome: Outcome, drawn: Sequence[str]
 
     with rule.left_out():  # it may decide which members a server counts
         facts = continued(later(outcome.cluster))
+    evidence = () if outcome.lost is None else outcome.lost.evidence
     paragraphs = docstring_of(schedule.play).split("\n\n")
     return [
         "",
@@ -117,13 +119,20 @@ def story(rule: Rule, schedule: Schedule, outcome: Outcome, drawn: Sequence[str]
         *indented(TEXT_LEGEND),
         f"{ARROW}             the step in which the rule is missing",
         "",
-        *indented(outcome.cluster.picture()),
-        f"{MARGIN}{LEGEND}",
+        *picture(outcome),
         *facts,
         "",
         *wrapped(ending(outcome)),
-        *indented("\n".join(outcome.lost.evidence if outcome.lost is not None else ())),
+        *indented("\n".join([EARLIER_STATES, *evidence] if evidence else [])),
     ]
+
+
+def picture(outcome: Outcome) -> list[str]:
+    """Return the logs at the end of a run."""
+    from raft_threads.learn.simulation.show import logs_within
+
+    cluster = outcome.cluster
+    return indented("\n".join(logs_within(WIDTH - len(MARGIN), cluster) + cluster.undeclared_attributes()))
 
 
 def ending(outcome: Outcome) -> str:

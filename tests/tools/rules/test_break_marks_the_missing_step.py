@@ -144,10 +144,28 @@ def test_each_run_of_section_8_shows_its_client(rule):
         ("S7.2", "n3: snapshot up to entry 1 of term 3"),
         ("S7.6", "n1: its log has 2331 bytes, and the threshold for a snapshot is 1000"),
         ("S8.5", "n1 n2 n3: state machine y=1 x=aa; session 2"),
+        ("S8.7", "n2: a read waits for entry 2, but commit_index is 0"),
     ],
 )
 def test_the_last_picture_has_what_went_wrong(rule, facts):
     assert has_in_order(screen_of(rule).partition("known to be committed")[2], facts), screen_of(rule)
+
+
+def test_an_entry_that_is_in_a_snapshot_is_drawn_as_committed_in_the_other_logs():
+    assert "n2 follower, term 1  [1 no-op] [1 x=a]\n" in screen_of("F13.6")
+
+
+def test_a_server_whose_disk_is_full_is_drawn_as_stopped_and_the_verdict_names_it():
+    screen = " ".join(screen_of("S7.6").split())
+    assert "n1 stopped, term 1" in screen and "n1 fails: cannot write to data directory n1: the disk is full" in screen
+
+
+@pytest.mark.parametrize("rule", MARKED)
+def test_the_picture_and_the_verdict_fit_80_columns_and_earlier_states_are_called_so(rule):
+    end = screen_of(rule).partition("the step in which the rule is missing")[2]
+    before, *states = re.split(r"^   n\d: \w+ in term \d", end, flags=re.MULTILINE)
+    assert max(map(len, before.splitlines())) <= 80
+    assert before.endswith("may be earlier than those in the picture:\n") == bool(states)
 
 
 def test_the_last_picture_of_an_election_has_nothing_of_later_sections():
