@@ -1,7 +1,7 @@
 """Start here. In these tests you are the scheduler: each `cluster.turn` lets one thread of one server do its work.
 
 The servers are real `Node`s, but their threads never start, and an RPC is a plain call. So step into a turn, with `s`
-in pdb or F11 in VS Code, and you reach the rules. The tests are in the order of the paper.
+in pdb or F11 in VS Code, and you reach the rules. The tests follow the paper, and then the dissertation.
 
 Each test has a transcript in the folder `transcripts`, with its comments, every message, and what each thread does.
 """
@@ -366,6 +366,67 @@ def test_a_deposed_leader_learns_of_it_before_it_answers_a_read(cluster):
         read.wait(timeout=0)
 
 
+# The dissertation: Pre-Vote, check-quorum and leadership transfer
+
+
+@pytest.mark.beyond_the_paper
+@pytest.mark.usefixtures("n3_uses_pre_vote_and_has_missed_the_heartbeats")
+def test_a_server_that_returns_gets_no_pre_votes(cluster):
+    """n3 was disconnected, and its timeout elapses just as it returns. It asks first, so n1 remains the leader."""
+    # n3 stays a follower in term 1. Its PreVote only asks about term 2.
+    cluster.turn("n3/election-timer")
+    # n3's log is up-to-date. But n2 heard from n1 20 ms ago, so it says no.
+    cluster.turn("n3/peer-n2")
+    # A leader says no, too, as long as a majority answers it.
+    cluster.turn("n3/peer-n1")
+    assert cluster.state("n3").extensions.pre_votes == {"n3": True, "n2": False, "n1": False}
+
+    # No term has changed, so n3 accepts the next heartbeat, and its reply deposes no leader.
+    cluster.turn("n1/peer-n3")
+    assert [cluster.state(server).current_term for server in ("n1", "n2", "n3")] == [1, 1, 1]
+    assert (cluster.state("n1").role, cluster.state("n3").leader_id) == (Role.LEADER, "n1")
+
+
+@pytest.mark.beyond_the_paper
+@pytest.mark.usefixtures("with_check_quorum", "n1_leads")
+def test_a_leader_that_hears_from_no_majority_steps_down(cluster):
+    """n1 is disconnected, so no newer term reaches it. With check-quorum, it notices that no follower answers."""
+    n1 = cluster.state("n1")
+    cluster.disconnected = {"n1"}
+    cluster.now += 0.050
+    cluster.turn("n1/peer-n2")
+    cluster.turn("n1/peer-n3")
+    # One heartbeat may be lost by chance, so n1 waits for the longest election timeout, 300 ms.
+    with pytest.raises(NothingToDo, match="That is in 250 ms"):
+        cluster.turn("n1/step-down")
+
+    cluster.now += 0.260
+    cluster.turn("n1/step-down")
+    # n1 is still in term 1. It now rejects clients, so they try another server instead of waiting.
+    assert (n1.role, n1.current_term, n1.leader_id) == (Role.FOLLOWER, 1, None)
+
+
+@pytest.mark.beyond_the_paper
+@pytest.mark.usefixtures("n3_lacks_two_entries_and_gets_one_at_a_time")
+def test_a_transfer_waits_until_the_successor_has_the_whole_log(cluster):
+    """n1 hands over to n3, which lacks entries 2 and 3. With that log, n3 would get no vote from n1 or n2."""
+    n1 = cluster.state("n1")
+    cluster.begin_transfer("n1", "n3")
+    # n1 accepts no more commands, or n3 might never catch up. Here, each request carries only one entry.
+    cluster.turn("n1/peer-n3")
+    assert (n1.match_index["n3"], n1.log.last_index) == (2, 3)
+    # n3 has answered, so it is up. But it still lacks entry 3, so TimeoutNow is not due yet.
+    cluster.turn("n1/peer-n3")
+    assert (n1.match_index["n3"], n1.extensions.target_told) == (3, False)
+
+    # Now n3 has the whole log.
+    cluster.turn("n1/peer-n3")
+    cluster.turn("n3/election-timer")
+    # n2 has just heard from n1, and would ignore a candidate (§6). But told_to_stand says that n1 has asked for this.
+    cluster.turn("n3/peer-n2")
+    assert (cluster.state("n3").role, cluster.state("n3").current_term) == (Role.LEADER, 2)
+
+
 # Where the tests begin
 
 
@@ -465,3 +526,27 @@ def n2_leads_but_does_not_know_that_a_write_is_committed(cluster, n1_has_applied
 def n2_has_been_elected_without_n1(cluster, n1_leads):
     """n1 is slow, and sends no heartbeats."""
     elect(cluster, "n2", voter="n3")
+
+
+@pytest.fixture
+def n3_uses_pre_vote_and_has_missed_the_heartbeats(cluster, n1_leads):
+    """Let n3's election timeout elapse, 20 ms after n2's last heartbeat."""
+    cluster.node("n3").monitor.options = Options(pre_vote=True)
+    cluster.now = cluster.node("n3").election.deadline - 0.020
+    cluster.turn("n1/peer-n2")
+    cluster.wait_for_timeout_of("n3")
+
+
+@pytest.fixture
+def with_check_quorum(cluster):
+    """Restart n1, because it starts the thread n1/step-down only with this option."""
+    cluster.options = Options(check_quorum=True)
+    cluster.restart("n1")
+
+
+@pytest.fixture
+def n3_lacks_two_entries_and_gets_one_at_a_time(cluster, n1_has_applied_a_write_that_n3_lacks):
+    n1 = cluster.node("n1")
+    n1.submit(put_command("y", "2"))
+    turns(cluster, "n1/disk n1/peer-n2 n1/apply")
+    n1.monitor.options = Options(max_entries_per_message=1)

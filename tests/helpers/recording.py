@@ -121,6 +121,10 @@ class Recorded(ByHand):
         self._say(server, "is asked to take a snapshot")
         super().ask_for_snapshot(server)
 
+    def begin_transfer(self, leader, target):
+        self._begin_paragraph()
+        super().begin_transfer(leader, target)
+
     # What the servers do
 
     def observe(self, event):

@@ -3,8 +3,8 @@
 A server asks some rules after every step, such as whether a read waits for a heartbeat. In most steps the answer is
 no, and a stop there would only be in the way. But while a read does wait, that rule is what the reader came to see.
 
-The conditions look at the state themselves, and call no rule, because a student may have put a breakpoint or a slip in
-any rule.
+The conditions look at the state themselves, because a student may have put a breakpoint or a slip in any rule. The only
+rule that they call is `State.configuration`.
 """
 
 from collections.abc import Callable, Collection
@@ -48,6 +48,9 @@ CONDITIONS: dict[str, Callable[..., Any]] = {
     "server.peer_thread._note_reply": lambda monitor, *_: monitor.waiting.reads,
     "reads.may_be_answered": lambda *_: True,  # a server asks this only while a read waits
     "server.waiting_clients.end_futile_waits": lambda waiting, state: waiting.reads and state.role is not Role.LEADER,
+    # Diss. §3.10, §6.2
+    "extensions.timeout_now_is_due": lambda state, peer: state.extensions.transfer_target == peer,
+    "extensions.last_contact_with_majority": lambda *_: True,  # a leader asks this only with check-quorum
 }
 
 # For each function, the last call that mattered. A rule may make its own condition false, and `s` must stay in it.

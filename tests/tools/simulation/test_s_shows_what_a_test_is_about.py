@@ -71,6 +71,16 @@ ABOUT = {
     "a_deposed_leader_learns_of_it_before_it_answers_a_read": """
         main begin_read, n1/peer-n3 owes_heartbeat, n3/rpc-from-n1 is_stale, n1/peer-n3 become_follower,
         n1/peer-n3 end_futile_waits""",
+    "a_server_that_returns_gets_no_pre_votes": """
+        n3/election-timer begin_pre_vote, n2/rpc-from-n3 would_grant_vote, n3/peer-n2 handle_pre_vote_reply,
+        n1/rpc-from-n3 would_grant_vote, n3/rpc-from-n1 recognize_leader""",
+    "a_leader_that_hears_from_no_majority_steps_down": """
+        n1/step-down last_contact_with_majority, n1/step-down step_down_without_majority,
+        n1/step-down become_follower""",
+    "a_transfer_waits_until_the_successor_has_the_whole_log": """
+        main begin_transfer, n1/peer-n3 timeout_now_is_due, n1/peer-n3 record_match, n1/peer-n3 timeout_now_is_due,
+        n1/peer-n3 timeout_now_request, n3/rpc-from-n1 handle_timeout_now, n3/election-timer begin_election,
+        n3/peer-n2 become_leader""",
 }
 OF_SECTION_5 = list(ABOUT)[: list(ABOUT).index("joint_consensus")]
 # The files of the later sections, and the words of which one is in the name of each test that is about them.
@@ -79,8 +89,8 @@ LATER = {
     "configuration": "joint c_new removed",
     "compaction": "snapshot",
     "log": "joint c_new snapshot",
-    "reads": "read",
-    "extensions": "redirects",
+    "reads": "read transfer",
+    "extensions": "redirects pre_votes no_majority transfer",
 }
 JOINT = "members n1 n2 n3 (C_old) and n2 n3 n4 (C_new)"
 SNAPSHOT = "snapshot up to entry 2 of term 1"
@@ -109,8 +119,8 @@ DECIDING = {
     ),
     "removed servers disrupt": (
         "a_removed_server_is_ignored, n2/rpc-from-n3 disregards",
-        "n1 n2: members n1 n2 (C_new); n2: heard from leader n1 20 ms ago (the minimum election timeout is 150 ms); "
-        "n1: heard from n2 20 ms ago (the minimum election timeout is 150 ms)",
+        "n1 n2: members n1 n2 (C_new); n2: heard from a leader 20 ms ago (the minimum election timeout is 150 ms); "
+        "n1: counts n2 as silent for 20 ms (the minimum election timeout is 150 ms)",
     ),
     "a snapshot covers applied entries": (
         "install_snapshot, n1/apply position_of",
@@ -147,11 +157,20 @@ DECIDING = {
     "the no-op before a read": (
         "a_new_leader_holds_a_read_back_until_its_no_op_is_committed, n2/apply may_be_answered",
         "n2: a read needs a majority for round 1, and last_applied >= 3; n2 n3: state machine is empty; "
-        "n2: has not committed its no-op yet, so it can't know what is committed",
+        "n2: a read waits for entry 3, but commit_index is 1",
     ),
     "heartbeats before a read": (
         "a_read, n1/apply leadership_is_confirmed",
-        "n1: heartbeats for reads: round 1, answered n2=0 n3=0",
+        "n1: heartbeats: round 1, answered n2=0 n3=0",
+    ),
+    "a server that hears from a leader says no": (
+        "a_server_that_returns_gets_no_pre_votes, n1/rpc-from-n3 would_grant_vote",
+        "n3: pre_votes n2=no n3=yes; n2: heard from a leader 20 ms ago (the minimum election timeout is 150 ms); "
+        "n1: counts n2 as silent for 20 ms (the minimum election timeout is 150 ms)",
+    ),
+    "the successor needs the whole log": (
+        "a_transfer_waits_until_the_successor_has_the_whole_log, n1/peer-n3 timeout_now_is_due",
+        "n1: transfer_target n3; n1: match_index n1=3 n2=3 n3=2",
     ),
 }
 
@@ -216,7 +235,7 @@ def test_each_screen_fits_into_80_columns_and_24_rows_with_the_prompt_above_and_
 @pytest.mark.parametrize("test", OF_SECTION_5)
 def test_a_reader_of_section_5_sees_no_line_about_a_later_section(test, screens):
     text = "\n".join(line for _, screen in screens[test] for line in screen)
-    assert not re.findall(r"members|learner|: .*snapshot|state machine|session|for the leader|heard from", text)
+    assert not re.findall(r"members|learner|: .*snapshot|state machine|session|for the leader|heard from|silent", text)
 
 
 def test_in_a_snapshot_s_stops_at_rule_8_and_the_metadata_but_at_no_error_and_in_no_bookkeeping(stops):
@@ -236,7 +255,19 @@ def test_in_joint_consensus_s_stops_where_each_server_begins_to_use_it_and_in_no
 def test_a_test_that_is_not_about_an_election_begins_after_it(stops):
     later = {test: stops[test] for test in ABOUT if test not in OF_SECTION_5}
     electing = {test for test in later if "begin_election" in (function for _, _, function, _ in later[test])}
-    assert electing == {"a_leader_crashes_during_joint_consensus", "a_removed_server_is_ignored"}
+    transfer = "a_transfer_waits_until_the_successor_has_the_whole_log"
+    assert electing == {"a_leader_crashes_during_joint_consensus", "a_removed_server_is_ignored", transfer}
+
+
+def test_no_screen_speaks_of_a_read_during_a_transfer(screens):
+    for _, screen in screens["a_transfer_waits_until_the_successor_has_the_whole_log"]:
+        assert not re.findall(r"\bread", "\n".join(screen))
+
+
+def test_no_screen_says_that_a_deposed_leader_lacks_a_commit(screens):
+    """Its no-op is committed, but is no longer of the current term."""
+    for _, screen in screens["a_deposed_leader_learns_of_it_before_it_answers_a_read"]:
+        assert not re.findall("not committed|waits for entry", "\n".join(screen))
 
 
 def test_s_follows_a_rule_to_its_end_although_the_rule_has_removed_the_reason_to_stop_there(stops):

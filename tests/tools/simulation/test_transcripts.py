@@ -57,7 +57,7 @@ def test_each_test_has_a_transcript_to_which_a_chapter_links():
 def test_a_transcript_fits_80_columns_and_has_only_ordinary_elections(file):
     text = file.read_text(encoding="utf-8")
     assert [line for line in text.splitlines() if len(line) > 80] == []
-    assert "told_to_stand" not in text
+    assert ("told_to_stand" in text) == ("transfer" in file.stem)
 
 
 def test_with_s_a_test_prints_its_transcript_and_line_ends_make_no_difference(project):
@@ -115,13 +115,13 @@ def test_in_the_copy_of_an_exercise_an_answer_may_write_to_a_file(project):
 
 
 def test_an_exercise_on_figure_2_compares_no_transcript_and_asks_nothing_of_later_sections(tmp_path):
-    """The answer differs from ours, and all tests but those of §6 and §7 run."""
+    """The answer differs from ours, and all tests but those of later sections and of the dissertation run."""
     exercise = all_exercises()["F2.AppendEntries.1"]
     make_scratch(exercise, tmp_path)
     shutil.copy(ROOT / exercise.path, tmp_path / exercise.path)
     edit(tmp_path / exercise.path, *NO_HINT)
     tests = (ROOT / BY_HAND).read_text(encoding="utf-8")
-    asked = tests.count("\ndef test_") - tests.count("mark.after_section_5")
+    asked = tests.count("\ndef test_") - tests.count("mark.after_section_5") - tests.count("mark.beyond_the_paper")
     assert run_tests.run(sys.executable, tmp_path, [BY_HAND]) == (True, f"{asked} passed", {})
 
 
