@@ -32,9 +32,7 @@ class Begun[T]:
         """Wait for the end; return the exception that ended it, if any."""
         self._thread.join()
         self._unseen.pop(self, None)
-        if self._error is not None and has_left_the_debugger(
-            self._error
-        ):  # `q` at a breakpoint is no outcome of the call
+        if self._error is not None and has_left_the_debugger(self._error):  # `q` is no outcome of the call
             raise self._error
         return self._error
 
