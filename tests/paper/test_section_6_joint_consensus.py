@@ -139,6 +139,7 @@ def test_a_leader_that_is_in_the_committed_configuration_keeps_leading():
 def test_a_leader_that_is_not_in_c_new_does_not_count_itself(stored, commit_index):
     """S6.11: A leader that C_new removes replicates entries, but does not count its own copy of them."""
     n1 = leader(1, latest=WITHOUT_N1, match_index=stored)
+    n1.log.saved_index = n1.match_index["n1"]
 
     replication.advance_commit_index(n1)
 

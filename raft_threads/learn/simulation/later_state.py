@@ -145,8 +145,8 @@ def _recent_contact(monitor: Monitor) -> str:
     since = now - monitor.timing.election_timeout_min
     if state.role is Role.LEADER:
         recent = {peer: now - when for peer, when in contacts.answered_at().items() if when >= since}
-        silences = ", ".join(f"{peer} as silent for {seconds * 1000:.0f} ms" for peer, seconds in recent.items())
-        return silences and f"counts {silences}"
+        peers = ", ".join(f"{peer} as in contact {seconds * 1000:.0f} ms ago" for peer, seconds in recent.items())
+        return peers and f"counts {peers}"
     if state.leader_id is None or contacts.heard_from_leader_at <= max(since, 0.0):  # 0 means never
         return ""
     return f"heard from a leader {(now - contacts.heard_from_leader_at) * 1000:.0f} ms ago"

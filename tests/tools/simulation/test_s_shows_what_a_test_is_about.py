@@ -120,7 +120,7 @@ DECIDING = {
     "removed servers disrupt": (
         "a_removed_server_is_ignored, n2/rpc-from-n3 disregards",
         "n1 n2: members n1 n2 (C_new); n2: heard from a leader 20 ms ago (the minimum election timeout is 150 ms); "
-        "n1: counts n2 as silent for 20 ms (the minimum election timeout is 150 ms)",
+        "n1: counts n2 as in contact 20 ms ago (the minimum election timeout is 150 ms)",
     ),
     "a snapshot covers applied entries": (
         "install_snapshot, n1/apply position_of",
@@ -166,7 +166,7 @@ DECIDING = {
     "a server that hears from a leader says no": (
         "a_server_that_returns_gets_no_pre_votes, n1/rpc-from-n3 would_grant_vote",
         "n3: pre_votes n2=no n3=yes; n2: heard from a leader 20 ms ago (the minimum election timeout is 150 ms); "
-        "n1: counts n2 as silent for 20 ms (the minimum election timeout is 150 ms)",
+        "n1: counts n2 as in contact 20 ms ago (the minimum election timeout is 150 ms)",
     ),
     "the successor needs the whole log": (
         "a_transfer_waits_until_the_successor_has_the_whole_log, n1/peer-n3 timeout_now_is_due",
@@ -235,7 +235,7 @@ def test_each_screen_fits_into_80_columns_and_24_rows_with_the_prompt_above_and_
 @pytest.mark.parametrize("test", OF_SECTION_5)
 def test_a_reader_of_section_5_sees_no_line_about_a_later_section(test, screens):
     text = "\n".join(line for _, screen in screens[test] for line in screen)
-    assert not re.findall(r"members|learner|: .*snapshot|state machine|session|for the leader|heard from|silent", text)
+    assert not re.findall(r"members|learner|: .*snapshot|state machine|session|for the leader|heard from|contact", text)
 
 
 def test_in_a_snapshot_s_stops_at_rule_8_and_the_metadata_but_at_no_error_and_in_no_bookkeeping(stops):

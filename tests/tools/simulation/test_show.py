@@ -21,6 +21,7 @@ from raft_threads.learn.simulation.reports import activities
 from raft_threads.learn.simulation.show import later
 from raft_threads.log import REGISTER, SESSION_COMMAND, LogEntry
 from raft_threads.messages import RequestVote
+from raft_threads.server.safeguards.checked_machine import StateMachineError
 from raft_threads.sessions import Sessions, session_command
 from raft_threads.state import State
 from raft_threads.state_machine import KeyValueStore, get_command, put_command
@@ -105,6 +106,19 @@ def test_messages_under_way_held_back_and_cut_off_and_why_a_server_has_stopped(
     assert "n2: has stopped: cannot write to data directory n2: fsync failed" in shown(cluster, capsys)[2]
     _, logs, states, *_ = shown(cluster, capsys)
     assert logs[2].startswith("n2 stopped, term ") and states[2].startswith("n2 stopped ")
+
+
+def test_a_leader_whose_state_machine_has_failed_is_drawn_as_stopped(capsys) -> None:
+    class Broken(Counter):
+        def apply(self, command: bytes) -> bytes:
+            raise KeyError(command)
+
+    with pytest.raises(StateMachineError), SimulatedCluster(state_machine=Broken) as cluster:
+        try:
+            cluster.put("x", "1", via=cluster.elect("n1"))
+        finally:
+            logs = shown(cluster, capsys)[1]
+    assert logs[1].startswith("n1 stopped, term 1")
 
 
 def test_without_checks_an_entry_still_counts_as_committed_when_only_a_snapshot_knows_it(capsys) -> None:
@@ -247,7 +261,7 @@ def test_a_new_leader_is_not_said_to_have_heard_from_a_server_that_is_down(capsy
     cluster.turn("n2/peer-n3")
     cluster.now += 0.010
     (line,) = (line for line in shown(cluster, capsys)[1] if " ms" in line)
-    assert line.startswith("n2: counts n1 as silent for 10 ms, n3 as silent for 10 ms (")
+    assert line.startswith("n2: counts n1 as in contact 10 ms ago, n3 as in contact 10 ms ago (")
 
 
 def test_a_state_machine_of_ones_own_is_not_called(capsys) -> None:

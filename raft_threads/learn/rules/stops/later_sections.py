@@ -58,7 +58,7 @@ STOPS = (
         "test_a_server_starts_from_its_snapshot_and_the_entries_after_it",
         "state.last_applied; state.log.start.last_included_index",
         "n2 has restarted with an empty state machine, and entries 1 to 6 are gone from its log. Only the snapshot "
-        "has their effect, so n2 loads it. The same happens after an InstallSnapshot.",
+        "has their effect, so n2 loads it, as after an InstallSnapshot. It has forgotten that entry 7 is committed.",
         when="state.last_applied < state.log.start.last_included_index",
     ),
     Stop(
