@@ -1,9 +1,10 @@
 """What a reader can do to a cluster: each act is a name and arguments, and never waits (§5.5, §6, §7, §8).
 
-Links store acts, so what an act does to the cluster never changes. Whatever is new gets an act of its own.
+Links store acts, so what an act does to the cluster never changes. Whatever is new gets an act of its own, and
+the act that it replaces moves to earlier_links.py.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Protocol
 
@@ -36,6 +37,7 @@ from raft_threads.state import Role
 # A message takes long enough to be seen, and not too long for elections (§5.6). In the slow network it does.
 WEATHER = Weather(10 * MILLISECOND, 15 * MILLISECOND)
 SLOW_WEATHER = Weather(40 * MILLISECOND, 60 * MILLISECOND)
+IS_NOT_NEEDED = "It is not a member, so the cluster does not need it."
 
 
 class Run(Protocol):
@@ -44,14 +46,15 @@ class Run(Protocol):
     cluster: SimulatedCluster
     moments: Moments
     client_numbers: Iterator[int]
+    first_to_leave: Callable[[Sequence[str]], str]
 
 
-def perform(run: Run, name: Any, *arguments: Any) -> None:
-    """Do what a reader has clicked. Raises BadQuestion."""
-    if name not in ACTS:
-        raise BadQuestion(f"there is no act {name!r}; there are {', '.join(ACTS)}")
+def perform(run: Run, acts: Mapping[str, Callable[..., None]], name: Any, *arguments: Any) -> None:
+    """Do the one of `acts` that a reader has clicked. Raises BadQuestion."""
+    if name not in acts:
+        raise BadQuestion(f"there is no act {name!r}; there are {', '.join(acts)}")
     try:
-        ACTS[name](run, *arguments)
+        acts[name](run, *arguments)
     except (TypeError, ValueError) as error:
         raise BadQuestion(f"{name}: {error}") from error
 
@@ -203,10 +206,9 @@ def join(run: Run, leader: str) -> None:
     known(run, [leader])
     removed = [server for server in _servers_that_are(run, REMOVED) if server != leader]
     if len(present(run)) >= MOST_SERVERS and removed:
-        # Stored links count on this choice.
-        leaves = next((server for server in removed if server in run.moments.standings.first_to_leave), removed[0])
-        _take_away(run, leaves, "It was removed from the cluster, and the new server needs its place.")
-    join_again(run, _start_newcomer(run), leader)
+        why = "It was removed from the cluster, and the new server needs its place."
+        take_away(run, run.first_to_leave(removed), why)
+    place_and_add(run, start_newcomer(run), leader)
 
 
 def retry(run: Run, server: str, leader: str) -> None:
@@ -220,14 +222,14 @@ def retry(run: Run, server: str, leader: str) -> None:
     if terms[server] > max(terms[member] for member in _servers_that_are(run, MEMBER)):
         deposes = f"{server} is in term {terms[server]}, so its reply would depose the leader (§5.1)"
         raise BadQuestion(f"{deposes}; stop it, and add a new server")
-    join_again(run, server, leader)
+    place_and_add(run, server, leader)
 
 
-def join_again(run: Run, server: str, leader: str) -> None:
-    """Do what `retry` does, whatever the standing of `server` is: that was judged when the link was made."""
+def place_and_add(run: Run, server: str, leader: str) -> None:
+    """Put `server` on the leader's side of all walls, and have the leader add it."""
     known(run, [server, leader])
     place_beside_its_leader(run.cluster, run.moments, server, leader)
-    _ask_to_add(run, server, leader)
+    ask_to_add(run, server, leader)
 
 
 def dismiss(run: Run, server: str) -> None:
@@ -238,27 +240,14 @@ def dismiss(run: Run, server: str) -> None:
         raise BadQuestion(f"{server} is in the cluster, or is being added; only a server outside it can stop for good")
     if others := standings.may_still_add(server):
         raise BadQuestion(f"{server} may still become a member, because C_old,new is in the log of {listed(others)}")
-    stop(run, server)
-
-
-def stop(run: Run, server: str) -> None:
-    """Do what `dismiss` does, whatever the standing of `server` is: that was judged when the link was made."""
-    known(run, [server])
-    is_outside = run.moments.standings.of(server) in OUTSIDE
-    why = "It is not a member, so the cluster does not need it." if is_outside else "To the others, that is a crash."
-    _take_away(run, server, why)
-
-
-def add(run: Run, leader: str) -> None:
-    """Do what `join` does, but make no room, and cut no link of the new server. Only stored links have this act."""
-    _ask_to_add(run, _start_newcomer(run), leader)
+    take_away(run, server, IS_NOT_NEEDED)
 
 
 def _servers_that_are(run: Run, standing: str) -> list[str]:
     return [server for server in present(run) if run.moments.standings.of(server) == standing]
 
 
-def _start_newcomer(run: Run) -> str:
+def start_newcomer(run: Run) -> str:
     """Start a server whose name the cluster has never used, and return that. Raises BadQuestion."""
     if len(present(run)) >= MOST_SERVERS:
         waiting = _servers_that_are(run, NOT_ADDED)
@@ -269,13 +258,15 @@ def _start_newcomer(run: Run) -> str:
     return server
 
 
-def _take_away(run: Run, server: str, why: str) -> None:
+def take_away(run: Run, server: str, why: str) -> None:
+    """Stop `server` for good, and take it out of the picture."""
     run.moments.take_away(server, why)
     if server in run.cluster.running:
         run.cluster.crash(server)
 
 
-def _ask_to_add(run: Run, server: str, leader: str) -> None:
+def ask_to_add(run: Run, server: str, leader: str) -> None:
+    """Have a client ask the leader to add `server` (§6)."""
     ask(run, f"add {server}", leader, ChangeMembers(Change.ADD, (f"{server}={address_of(server)}",), PATIENCE))
 
 
@@ -292,6 +283,6 @@ def ask(run: Run, text: str, server: str, request: Any) -> None:
 
 NAMES = (
     *"put get crash restart timeout cut-off cut heal lose hold slow pre-vote snapshot transfer".split(),
-    *"join retry remove dismiss join-again stop add".split(),
+    *"join retry remove dismiss".split(),
 )
 ACTS: dict[str, Callable[..., None]] = {name: globals()[name.replace("-", "_")] for name in NAMES}

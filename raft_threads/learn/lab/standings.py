@@ -51,11 +51,6 @@ class Standings:
         self._members_ever: set[str] = set()
         # The servers that this configuration adds, if it is C_old,new. Any later leader completes that change.
         self._newcomers: set[str] = set()
-        # The servers that have read their configuration from their own log, at a restart.
-        self._restarted: set[str] = set()
-        # The removed servers that `join` stops first to make room. Stored links count on this: it lacks a server as
-        # long as only those in `_restarted` know that its removal is committed.
-        self.first_to_leave: set[str] = set()
         # By server: the configuration that it uses, after its index; and the new servers that it brings up to date.
         self._uses: dict[str, tuple[int, Configuration]] = {}
         self._learners: dict[str, tuple[str, ...]] = {}
@@ -76,15 +71,13 @@ class Standings:
                 self._note_commit(record.start.last_included_index, record.start.configuration)
                 log = log_at_start(record)
                 self._uses[record.server] = log.configuration_index, log.configuration
-                self._restarted.add(record.server)
             case events.ConfigurationChanged():
                 self._uses[record.server] = record.index, record.configuration
-                self._restarted.discard(record.server)
                 self._learners.pop(record.server, None)
             case events.CommitAdvanced():
                 index, configuration = self._uses[record.server]
                 if index <= record.state.commit_index:
-                    self._note_commit(index, configuration, is_from_a_restart=record.server in self._restarted)
+                    self._note_commit(index, configuration)
                 if record.state.role is Role.LEADER:
                     self._commit_term = max(self._commit_term, record.state.term)
             case events.CatchUpBegan():
@@ -92,7 +85,7 @@ class Standings:
             case events.MembershipChangeGivenUp() | events.SteppedDown(was=Role.LEADER) | environment.Crashed():
                 self._learners.pop(record.server, None)
 
-    def _note_commit(self, index: int, configuration: Configuration, is_from_a_restart: bool = False) -> None:
+    def _note_commit(self, index: int, configuration: Configuration) -> None:
         """Note that the `configuration` at `index` is committed."""
         if not configuration.members:  # a new server starts without any
             return
@@ -100,8 +93,6 @@ class Standings:
         if index > self._index:
             self._index, self._members, self._newcomers = index, members, set(configuration.servers) - members
             self._members_ever |= members
-        if not is_from_a_restart and index == self._index:
-            self.first_to_leave = self._members_ever - members
 
     def of(self, server: str) -> str:
         """Return the standing of `server`. Before the first one has started, all count as members."""
