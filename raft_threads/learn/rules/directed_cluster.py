@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from typing import Any
 
 from raft_threads.learn.checks.properties import LINEARIZABILITY, LIVENESS, InvariantViolation
@@ -18,6 +19,9 @@ PATIENCE = 2.0
 
 class DirectedCluster(SimulatedCluster):
     """A simulated cluster that may lose what a rule is for."""
+
+    # A read is a call, and no message. So a player that shows it gets the server, the key, and the call to make.
+    show_read: Callable[[str, str, Callable[[], str | None]], str | None] | None = None
 
     def leads(self, server: str) -> bool:
         """Return whether a server thinks that it is the leader."""
@@ -53,6 +57,11 @@ class DirectedCluster(SimulatedCluster):
     def set_sync_time(self, server: str, seconds: float) -> None:
         """Have each sync of a server's disk take so long."""
         self.disks[server].behaviour = DiskBehaviour(round(seconds * SECOND), round(seconds * SECOND))
+
+    def read(self, key: str, via: str | None = None, timeout: float | None = None) -> str | None:
+        """Read a key without writing to the log (§8), and let the player show that."""
+        call = partial(super().read, key, via, timeout)
+        return self.show_read(via, key, call) if self.show_read and via else call()
 
     # Messages
 
