@@ -7,7 +7,7 @@ give the same moments. A link counts them, so an act that links already have mus
 """
 
 import math
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any
 
@@ -26,15 +26,11 @@ from raft_threads.learn.lab.words import Words, words_for
 from raft_threads.log import LogEntry
 from raft_threads.messages import Reply, RequestVoteReply
 from raft_threads.server.events import environment, events
-from raft_threads.server.events.entry_text import command_text, member_sets, shortened, store_command_text
-from raft_threads.sessions import Sessions
-from raft_threads.state_machine import KeyValueStore
+from raft_threads.server.events.entry_text import command_text, member_sets, store_command_text
 
 Moment = dict[str, Any]
 # A timer that runs longer (seconds) is one that will not elapse: figures start their elections themselves.
 LONGEST_TIMER = 60.0
-# In characters.
-LONGEST_VALUE = 30
 
 
 class Moments:
@@ -63,11 +59,6 @@ class Moments:
         """Begin with a new cluster of `servers`."""
         # What the page knows of each server.
         self.known: dict[str, dict[str, Any]] = {}
-        # State machines of our own, to which the commands are applied again.
-        self._stores: dict[str, KeyValueStore] = {}
-        self._sessions: dict[str, Sessions] = {}
-        # What they held after each entry, for servers that load a snapshot.
-        self._contents: dict[int, list[bytes]] = {0: []}
         self._requests: dict[str, Any] = {}
         self._stopped: set[str] = set()
         # Index and term of the last entry that the page has of each log.
@@ -127,12 +118,15 @@ class Moments:
         if changed:
             self.tell(s=server, set=changed)
 
-    def observe(self, record: environment.Record, thread: str = "", remarks: Sequence[str] = ()) -> None:
-        """Tell of an event of a server's `thread`, with `remarks` after its reason; or of one of its environment."""
+    def observe(self, record: environment.Record, thread: str = "", remarks: Sequence[str] = (), **held: Any) -> None:
+        """Tell of an event of a server's `thread`, with `remarks` after its reason; or of one of its environment.
+
+        `held` is what the server's state machine and snapshot now hold, which no event says (state_machines.py).
+        """
         self.standings.observe(record)
         match record:
             case events.Event():
-                self._tell_of_server(record, thread, remarks)
+                self._tell_of_server(record, thread, remarks, held)
             case environment.Crashed() if record.server not in self.gone:
                 words = Words("crashes", "It keeps only what is on its disk.", "F2.State.3", 3, "§5.5")
                 self.tell(words, s=record.server, set=self._volatile(record.server, stopped=False))
@@ -182,12 +176,12 @@ class Moments:
         if not (self.is_staged or self._is_moving_a_server):
             self.tell(Words(what, why, "", 3), cut=sorted(self.cut), parts=self._parts())
 
-    def _tell_of_server(self, event: events.Event, thread: str, remarks: Sequence[str]) -> None:
+    def _tell_of_server(self, event: events.Event, thread: str, remarks: Sequence[str], held: Moment) -> None:
         server = event.server
         if server not in self._servers:
             self._servers.append(server)
             self.tell(servers=list(self._servers), parts=self._parts())
-        values = {**self._state_box(event), **self._election_values(event), **self._applied_values(event)}
+        values = {**self._state_box(event), **self._election_values(event), **held}
         if isinstance(event, events.MessageReceived):
             self._requests[server] = event.message
         has_stopped = self._has_stopped(event)
@@ -248,26 +242,6 @@ class Moments:
         """Raises KeyError for a server that has never started, which shows that a trace is damaged."""
         return self.known[server].get("votes") or {}
 
-    def _applied_values(self, event: events.Event) -> dict[str, Any]:
-        """Follow `event` in our copy of the server's state machine. Return what it and the snapshot now hold."""
-        server = event.server
-        values: dict[str, Any] = {}
-        match event:
-            case events.Restarted():
-                self._stores[server] = KeyValueStore()
-                self._sessions[server] = Sessions(self._stores[server])
-                values["store"] = {}
-            case events.Applied():
-                values["store"] = self._apply(server, event)
-            case events.StateMachineReset():
-                self._sessions[server].restore(self._contents.get(event.metadata.last_included_index, []))
-                values["store"] = shown(self._stores[server].items)
-        if isinstance(event, (events.Restarted, events.SnapshotTaken, events.SnapshotInstalled)):
-            included = KeyValueStore()
-            Sessions(included).restore(self._contents.get(event.state.last_included_index, []))
-            values["included"] = shown(included.items)
-        return values
-
     def _words(self, event: events.Event, remarks: Sequence[str]) -> Words | None:
         """Return the words for `event`. A new leader's words point out an old one that still leads."""
         words = words_for(event, self._requests.get(event.server), remarks)
@@ -298,15 +272,6 @@ class Moments:
         if isinstance(event, (events.Restarted, events.EntriesAppended, events.CommitAdvanced)):
             self._log_ends[server] = end
         return state.commit_index if self._log_ends.get(server, end) == end else int(self.known[server]["commit"])
-
-    def _apply(self, server: str, event: events.Applied) -> dict[str, str]:
-        """Return what the state machine of `server` holds after a command."""
-        sessions = self._sessions[server]
-        if event.result is not None:
-            sessions.apply(event.entry)
-        if event.entry.index not in self._contents:
-            self._contents[event.entry.index] = list(sessions.capture())
-        return shown(self._stores[server].items)
 
 
 def servers_after(told: Sequence[Moment]) -> dict[str, dict[str, Any]]:
@@ -343,11 +308,6 @@ def _change_of_the_log(event: events.Event) -> list[Any]:
 def is_vote_in(term: int, reply: Reply) -> bool:
     """Return whether `reply` grants a vote in `term`."""
     return isinstance(reply, RequestVoteReply) and reply.vote_granted and reply.term == term
-
-
-def shown(items: Mapping[str, str]) -> dict[str, str]:
-    """Return what the page shows of a state machine: the beginnings of long values."""
-    return {key: shortened(value, LONGEST_VALUE) for key, value in items.items()}
 
 
 def configuration(value: Any) -> dict[str, Any]:

@@ -9,6 +9,7 @@ from contextlib import suppress
 
 from raft_threads.learn.diagrams.run import Run
 from raft_threads.learn.lab.moments import Moment, Moments, describe_message
+from raft_threads.learn.lab.state_machines import Replicas
 from raft_threads.learn.lab.words import Words
 from raft_threads.learn.your_raft.read_printed_lines import Reader, is_recorded
 from raft_threads.learn.your_raft.report_broken_rule import Mistake, mistake_of
@@ -47,7 +48,7 @@ def ending_with(mistake: Mistake, told: list[Moment]) -> list[Moment]:
 def moments_of(trace: Trace) -> list[Moment]:
     """Return the moments of a trace. It doesn't tell what is on disk, nor what threads do. Raises BadTrace."""
     run, now = Run(trace), 0
-    moments = Moments(lambda: now)
+    moments, replicas = Moments(lambda: now), Replicas()
     moments.begin(run.servers)
     times = [round(second * 1e6) for second in run.seconds]
     is_printed = ORIGIN.items() <= trace.header.metadata.items()
@@ -55,7 +56,7 @@ def moments_of(trace: Trace) -> list[Moment]:
     for position, record in enumerate(run.records):
         now = times[position]
         try:
-            moments.observe(record)
+            moments.observe(record, **replicas.held_after(record))
         except LookupError as error:
             raise BadTrace(f"line {position + 2} of the trace needs an earlier line that is missing") from error
         if position in run.stops_before_crashes:  # links count moments, so this one stays, without its words

@@ -15,6 +15,7 @@ from raft_threads.learn.lab.settings import STORIES, Settings
 from raft_threads.learn.lab.watching import Watcher, words_for_question
 from raft_threads.learn.lab.words import Words
 from raft_threads.learn.rules import RULES, Rule, play_schedule
+from raft_threads.learn.rules.directed_cluster import DirectedCluster
 from raft_threads.learn.rules.story_player import Stop
 from raft_threads.learn.simulation.cluster import SimulatedCluster
 from raft_threads.learn.simulation.scheduler import Scheduler
@@ -107,6 +108,8 @@ class PageStage(StillStage):
         self._moments.after_each = partial(self._interrupt_if_due, cluster.scheduler)
         self._is_checked &= cluster.stream.checks
         self._watcher = self._watch(cluster)
+        if isinstance(cluster, DirectedCluster):
+            cluster.show_read = self._show_read
 
     def _interrupt_if_due(self, scheduler: Scheduler) -> None:
         """End the story's present or next wait if the reader takes over at this moment.
@@ -172,7 +175,20 @@ class PageStage(StillStage):
     def reading(self, server: str, key: str) -> Iterator[None]:
         """Tell of a client's read, and of its answer. The block is expected to fail."""
         words = words_for_question(server, f"read {key}", is_read=True).without(self._moments.without)
-        self._moments.tell_with_the_next(**words._asdict(), reads={"server": server, "key": key})
+        self._moments.tell_with_the_next(**words._asdict())
+        with self._drawing_a_read(server, key):
+            yield
+
+    def _show_read(self, server: str, key: str, read: Callable[[], str | None]) -> str | None:
+        """Draw a schedule's read, and the value that it returns."""
+        with self._drawing_a_read(server, key):
+            value = read()
+        self._moments.tell_with_the_next(hears=f"{key} = {'nothing' if value is None else value}")
+        return value
+
+    @contextmanager
+    def _drawing_a_read(self, server: str, key: str) -> Iterator[None]:
+        self._moments.tell_with_the_next(reads={"server": server, "key": key})
         answer = "no answer"  # if the reader takes over in the meantime
         try:
             yield

@@ -1,8 +1,10 @@
 """Adds the clients to the time line of `break`: a trace has only the messages between servers (§8)."""
 
+from collections.abc import Callable
 from typing import Any
 
 from raft_threads.learn.diagrams.text import Note
+from raft_threads.learn.rules.directed_cluster import DirectedCluster
 from raft_threads.learn.rules.story_player import Player
 from raft_threads.learn.simulation.cluster import SimulatedCluster
 from raft_threads.learn.simulation.network import Flight
@@ -10,6 +12,8 @@ from raft_threads.log import LogEntry
 from raft_threads.server.events.entry_text import command_text, shortened
 from raft_threads.server.events.environment import MessageDelivered, MessageFate
 from raft_threads.server.network.client_messages import Command, CommandResult, Query, Refusal, Registered
+from raft_threads.state_machine import get_command
+from raft_threads.store_format import format_result
 
 
 class WithClients(Player):
@@ -18,7 +22,7 @@ class WithClients(Player):
     def watch(self, cluster: SimulatedCluster) -> None:
         """Listen to the network of `cluster`."""
         network, record, tell = cluster.network, cluster.stream.record, cluster.network.tell
-        assert record is not None
+        assert record is not None and isinstance(cluster, DirectedCluster)
 
         def note(server: str, arrow: str, caller: str, text: str) -> None:
             if caller not in cluster.servers:
@@ -33,7 +37,13 @@ class WithClients(Player):
             is_held = flight.left_ns > 0  # a schedule loses an answer by holding it back for good
             note(flight.sender, "->", flight.receiver, _text_of(flight.message) + "  LOST" * is_held)
 
-        network.tell, network.tell_of_flight = note_request, note_answer
+        def note_read(server: str, key: str, read: Callable[[], str | None]) -> str | None:
+            note(server, "<-", "client", _text_of(Query(get_command(key), 0)))
+            value = read()
+            note(server, "->", "client", _text_of(CommandResult(format_result({"ok": True, "value": value}))))
+            return value
+
+        network.tell, network.tell_of_flight, cluster.show_read = note_request, note_answer, note_read
 
 
 def _text_of(message: Any) -> str:

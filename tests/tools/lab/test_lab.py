@@ -23,12 +23,13 @@ from raft_threads.learn.lab import page_files, web
 from raft_threads.learn.lab.command import main
 from raft_threads.learn.lab.differences import difference
 from raft_threads.learn.lab.engine import Engine
-from raft_threads.learn.lab.moments import Moment, servers_after, shown
+from raft_threads.learn.lab.moments import Moment, servers_after
 from raft_threads.learn.lab.puzzles import PUZZLES, Puzzle
 from raft_threads.learn.lab.recorded import moments_in as moments_in_files
 from raft_threads.learn.lab.recorded import moments_of
 from raft_threads.learn.lab.run import Run
 from raft_threads.learn.lab.settings import STORIES, Settings
+from raft_threads.learn.lab.state_machines import shown
 from raft_threads.learn.lab.web import PageServer, serving
 from raft_threads.learn.lab.words import COUNTS_ON, Words
 from raft_threads.learn.rules import RULES

@@ -14,6 +14,7 @@ from raft_threads.learn.lab.moments import servers_after
 from raft_threads.learn.lab.puzzles import PUZZLES
 from raft_threads.learn.lab.run import Run
 from raft_threads.learn.lab.settings import STORIES, Settings
+from raft_threads.learn.lab.state_machines import shown
 from raft_threads.learn.rules import RULES
 from raft_threads.server.network.client_messages import OutcomeUnknown
 
@@ -199,6 +200,19 @@ def test_a_violation_does_not_say_of_a_crashed_server_that_it_leads(play, rule, 
     assert moments[-1]["why"].startswith(f"{says} without entry") and servers_after(moments)[says[:2]]["role"] == role
 
 
+@pytest.mark.parametrize("rule", [rule.id for rule in RULES.values() if rule.schedule])
+def test_the_page_gets_what_each_state_machine_really_holds(rule):
+    with closing(Run(Settings(play=f"break {rule}", without=rule))) as run:
+        told = servers_after(run.moments.told)
+        held = {server: shown(boot.store.items) for server, boot in run.cluster.running.items()}
+    assert {server: told.get(server, {}).get("store", {}) for server in held} == held
+
+
+@pytest.mark.parametrize("rule, included", [("S7.1", {}), ("S7.7", {"x": "a"})])
+def test_the_page_gets_what_a_wrong_snapshot_really_holds(rule, included):
+    assert servers_after(played(play=f"break {rule}", without=rule))["n1"]["included"] == included
+
+
 def test_a_server_that_never_rests_is_named():
     (end,) = (moment for moment in played(play="figure-5", without="F2.AppendEntries.5") if "stuck" in moment)
     assert re.fullmatch(r"Without the rule, S\d can't go on", end["what"]) and "in a loop" in end["why"]
@@ -267,6 +281,15 @@ def test_beside_a_violation_in_figure_8_the_labels_of_the_ring_can_be_read(page,
     label = "document.querySelector('.ring .label')"
     assert page.ask(f"parseFloat(getComputedStyle({label}).fontSize) * {label}.getScreenCTM().a") >= 12
     assert box_of(page, ".ring")["bottom"] <= box_of(page, "footer")["top"]
+
+
+@pytest.mark.parametrize("rule", [rule.id for rule in RULES.values() if rule.loses == "Linearizability"])
+def test_the_cross_is_on_the_read_whose_answer_the_violation_names(page, rule):
+    open_at(page, page.url, 10**9, play=f"break {rule}", without=rule)
+    says(page, "Linearizability is violated")
+    value = re.search(r"a client read (\w+)", text_of(page, ".say p"))[1]
+    marked = "[...document.querySelectorAll('.clients .wrong')].map((each) => each.textContent)"
+    assert page.ask(marked) == [f"x? → x = {value} ✗"]
 
 
 def test_the_votes_for_a_leader_that_has_crashed_are_drawn_too(page):

@@ -53,7 +53,7 @@ export function followClient(state, moment) {
 
 // A story's client reads without a message, and then hears how that has ended (stories.py).
 export function followRead(state, { reads, hears, t }) {
-  if (reads) state.asked = [...state.asked.slice(1 - KEPT), { client: "client", server: reads.server, says: `${reads.key}?`, arrives: t, isCall: true }];
+  if (reads) state.asked = [...state.asked.slice(1 - KEPT), { client: "client", server: reads.server, says: `${reads.key}?`, arrives: t, isRead: true, isCall: true }];
   if (hears) state.asked = state.asked.map((asked) => (asked.isCall && !asked.answer ? { ...asked, answer: { says: hears, arrives: t } } : asked));
 }
 
@@ -62,7 +62,7 @@ export function hear(state, { flight, ends: [from, to], at, left, lost, answers,
   const arrives = left || lost ? Infinity : at;
   if (!state.servers[from]) {
     const says = words(QUESTIONS, message, state.servers[to]?.members ?? []);
-    if (!state.asked.some((asked) => asked.flight === flight)) state.asked = [...state.asked.slice(1 - KEPT), { flight, client: from, number: state.asking, server: to, says, arrives }];
+    if (!state.asked.some((asked) => asked.flight === flight)) state.asked = [...state.asked.slice(1 - KEPT), { flight, client: from, number: state.asking, server: to, says, arrives, isRead: message.kind === "Query" }];
     return says;
   }
   if (state.servers[to]) return undefined;
@@ -72,19 +72,21 @@ export function hear(state, { flight, ends: [from, to], at, left, lost, answers,
   return says;
 }
 
+// The read whose answer has violated linearizability: a schedule checks each one at once, and then ends (directed_cluster.py).
+const wrongRead = ({ asked, lost }) => lost?.lost_property === "Linearizability" && asked.findLast(({ isRead }) => isRead);
+
 // Whether a server has a client's read, and the client no answer yet; or the answer that was wrong.
-export function readsAt({ asked, lost }, name, time) {
-  const isOpen = (answer) => !(answer?.arrives <= time) || (lost?.lost_property === "Linearizability" && answer === asked.at(-1).answer);
-  return asked.some(({ server, says, arrives, answer }) => server === name && says.endsWith("?") && arrives <= time && isOpen(answer));
+export function readsAt(state, name, time) {
+  const isOpen = (read) => !(read.answer?.arrives <= time) || read === wrongRead(state);
+  return state.asked.some((asked) => asked.server === name && asked.isRead && asked.arrives <= time && isOpen(asked));
 }
 
 // The client, and above it its last questions with the answers that it has heard. A wrong one is marked.
 export function clientBox({ asked, lost }, time) {
   if (!asked.length) return [];
-  const isWrong = lost?.lost_property === "Linearizability";
   const lines = asked.slice(-SHOWN).map(({ says, answer }, index, shown) => {
     const heard = answer?.arrives <= time ? answer.says : "…";
-    const wrong = isWrong && index === shown.length - 1;
+    const wrong = shown[index] === wrongRead({ asked, lost });
     return svg("text", { y: 15 * (index - shown.length) + 10, class: wrong ? "wrong" : "" }, `${says} → `, svg("tspan", {}, heard, wrong ? " ✗" : ""));
   });
   const [who, width] = asked.at(-1).client === "operator" ? ["operator", 66] : ["client", 50];
