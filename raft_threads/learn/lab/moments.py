@@ -2,8 +2,9 @@
 
 A moment has the time `t` in whole microseconds. The other fields say what the page changes: it `set`s values of server
 `s` and the end of its `log`, moves the `flight` of a message, draws links that are `cut`, and notes the `standings` of
-the servers that are not members. `what`, `why` and `rule` are the moment's words. Live clusters, figures and traces
-give the same moments. A link counts them, so an act that links already have must never tell one more or one less.
+the servers that are not members. `what`, `why` and `rule` are the moment's words, and the clock rests for a story's
+words `to_read`. Live clusters, figures and traces give the same moments. A link counts them, so an act that links
+already have must never tell one more or one less.
 """
 
 import math

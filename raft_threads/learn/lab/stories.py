@@ -168,8 +168,20 @@ class PageStage(StillStage):
     def say(self, text: str) -> None:
         """Tell what the scenario explains in the middle of a scene."""
         what = text.rstrip(".") if self._captions is None else self._captions.of_remark(self._remarks)
-        self._tell(Words(what, "", "", 2), remark=True)
+        self._tell(Words(what, "", "", 2), remark=True, to_read=[what, ""])
         self._remarks += 1
+
+    def sum_up(self, text: str) -> None:
+        """Give the headline a scene's result, unless the run lacks a rule. Links count moments, so this adds none."""
+        if self._captions is None:
+            self._moments.told[-1]["to_read"] = [text.rstrip("."), ""]
+
+    @contextmanager
+    def skipping_ahead(self) -> Iterator[None]:
+        """Have the page hurry through the block."""
+        self._moments.tell_with_the_next(hurries=True)
+        yield
+        self._moments.tell_with_the_next(hurries=False)
 
     @contextmanager
     def reading(self, server: str, key: str) -> Iterator[None]:
@@ -201,4 +213,5 @@ class PageStage(StillStage):
     def check(self, what: str, holds: bool) -> None:
         """Tell the result of a check."""
         super().check(what, holds)
-        self._tell(Words(f"Checked: {what}", "" if holds else "But that is wrong!", "", 2))
+        words = Words(f"Checked: {what}", "" if holds else "But that is wrong!", "", 2)
+        self._tell(words, to_read=[words.what, words.why])

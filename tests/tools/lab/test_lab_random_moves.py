@@ -119,7 +119,9 @@ def is_about(headline: str, moment: Moment) -> bool:
 
 
 def check_headline(headline: str, told: list[Moment], may_be_small: bool) -> None:
-    """It tells the last scene or the last large event; after a step, the last event of the list; or a loss."""
+    """It tells the last scene or the last large event; after a step, the last listed event; a loss; or a result."""
+    if told and "to_read" in told[-1] and headline == f"{told[-1]['to_read'][0]}.":
+        return
     lasts = [
         next((each for each in reversed(told) if "title" in each or each.get("size", -1) >= size), None)
         for size in (2, 1, *[0] * may_be_small)
@@ -160,6 +162,8 @@ def test_after_any_move_the_headline_belongs_to_the_picture(browser: Browser, le
             print(f"{move!r}: {seen['headline']}", seen["run"], seen["acts"], seen["time"], seen["count"])
             check_picture(page)
             told = moments_up_to(seen, engine)
+            if seen["count"] == seen["run"].get("moments") and "to_read" in seen["last"]:
+                told[-1]["to_read"] = seen["last"]["to_read"]  # a story that is taken over here doesn't get to sum up
             assert told[-1:] == ([seen["last"]] if seen["count"] else [])
             if seen["headline"] not in NOTICES.get(move, ()):
                 check_headline(seen["headline"], told, may_be_small=move == "event")

@@ -11,7 +11,7 @@ from web_site import local_lab
 
 from raft_threads.learn.lab.moments import Moment
 from raft_threads.learn.lab.run import Run
-from raft_threads.learn.lab.settings import Settings
+from raft_threads.learn.lab.settings import STORIES, Settings
 
 pytestmark = pytest.mark.timeout(300)
 
@@ -24,6 +24,53 @@ SECONDS_UNTIL = """(async (count) => {
   player.playing = false;
   return now / 1000;
 })"""
+# Plays a whole story like that. Returns for each scene its headlines, with the seconds for which each stays.
+HEADLINES = """import('/headline.js').then(({ Headline }) => {
+  const [headline, scenes] = [new Headline(player), []];
+  let now = 0;
+  player.see(player.story.moments.findIndex(({ title }) => title) + 1);
+  while (!player.isOver) {
+    const said = [];
+    player.play();
+    Object.assign(player, { pace: 3, since: now });
+    while (player.playing) {
+      player.frame((now += 40));
+      const { what } = headline.words(now);
+      if (said.at(-1)?.[0] != what) said.push([what, 0]);
+      said.at(-1)[1] += 0.04;
+    }
+    scenes.push(said);
+  }
+  return scenes;
+})"""
+# By story, the result of each scene.
+RESULTS = {
+    "story": [
+        "n2 has won the election with the votes of a majority",
+        "x=1 and y=2 are committed",
+        "n3 has committed x=3, but n2 can't commit lost=1",
+        "lost=1 has failed",
+        "n3 has read its log from its disk",
+        "no server applied lost=1",
+    ],
+    "election": ["no term had two leaders"],
+    "split-vote": ["half of the votes are not enough", "left term 1 without a leader; after random timeouts, n3 won"],
+    "replication": ["n3 has committed x=1", "committed all entries without n2", "n2 has received the three writes"],
+    "leader-crash": ["n2 has committed x=1", "n3 has what n2 had committed", "n2 has received x=2"],
+    "partition": ["n2 is the leader", "n2 has committed nothing new", "only the majority could commit"],
+    "membership": [
+        "n1, n2 and n3 are the members",
+        "C_old,new was committed before C_new",
+        "n3 stepped down when C_new",
+        "n1, n2 and n3 into n2, n4 and n5",
+    ],
+    "snapshot": ["no log is longer than 200 kB", "n2 got a snapshot", "n2 and n4 caught up from snapshots"],
+    "exactly-once": ["3 increments count as 5", "3 increments count as 3"],
+    "pre-vote": ["term rose from 1 to 2, so its return made the leader n3 step down", "n2 still leads it"],
+    "check-quorum": ["n3 still thinks it is the leader", "after 0.59 s; without it, the client waited 1.20 s"],
+    "transfer": ["n3 has handed over to n2", "without a leader for 73 ms, and the crash for 379 ms"],
+}
+LETTERS_PER_SECOND = 25
 
 
 @pytest.fixture(scope="module")
@@ -45,8 +92,9 @@ def counts_up_to(told: list[Moment], words: str) -> list[int]:
 def open_story(page: Browser, url: str, play: str) -> None:
     page.reset()
     open_at(page, url, 10**9, play=play)
-    says(page, "Checked")
+    page.until("document.querySelector('[data-server]')")
     take_the_clock(page)
+    page.until("player.isOver && !player.place")
 
 
 def see(page: Browser, count: int) -> None:
@@ -92,19 +140,34 @@ def test_exactly_once_skips_each_wait_of_the_client_and_announces_the_retry(brow
         says(browser, "The client has got no answer")
 
 
-@pytest.mark.parametrize(
-    ("play", "result"),
-    [
-        ("split-vote", r"term 1 without a leader.* n\d won term 2"),
-        ("check-quorum", r"with CheckQuorum.* after 0\.59 s; without it.* 1\.20 s"),
-        ("transfer", r"The transfer .* 73 ms, and the crash for 379 ms"),
-        ("membership", r"n1, n2 and n3 into n2, n4 and n5"),
-        ("snapshot", r"n2 and n4 caught up from snapshots"),
-    ],
-)
-def test_the_last_headline_of_a_story_is_its_own_result(play: str, result: str) -> None:
-    last = moments_of(play)[-1]
-    assert re.search(result, last["what"]) and last["size"] > 1 and not last["why"]
+def headlines_of(page: Browser, url: str, play: str) -> list[list[tuple[str, float]]]:
+    open_story(page, url, play)
+    scenes: list[list[tuple[str, float]]] = page.ask(HEADLINES)
+    return scenes
+
+
+def can_be_read(result: str, said: list[tuple[str, float]]) -> bool:
+    return any(result in what and seconds >= max(1.9, len(result) / LETTERS_PER_SECOND) for what, seconds in said)
+
+
+@pytest.mark.parametrize("play", STORIES)
+def test_the_result_of_each_scene_can_be_read_in_the_headline_and_the_last_one_stays(browser, url, play) -> None:
+    scenes = headlines_of(browser, url, play)
+    *earlier, last = zip(RESULTS[play], scenes, strict=True)
+    assert not [(result, said) for result, said in earlier if not can_be_read(result, said)]
+    assert last[0] in scenes[-1][-1][0]
+    assert max(sum(seconds for _, seconds in said) for said in scenes) < 60
+
+
+def test_check_quorum_says_that_the_leader_has_stepped_down_although_the_partition_heals_at_once(browser, url) -> None:
+    assert can_be_read("n3 has stepped down", headlines_of(browser, url, "check-quorum")[1])
+
+
+def test_a_story_without_a_rule_does_not_sum_up_what_it_has_not_checked() -> None:
+    def sums(without: str) -> list[Moment]:
+        return [each for each in moments_of("leader-crash", without) if "has committed x=1" in str(each.get("to_read"))]
+
+    assert sums("") and not sums("S8.5")
 
 
 @pytest.mark.parametrize(

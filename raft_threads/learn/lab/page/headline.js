@@ -51,6 +51,9 @@ export class Headline {
   words(now, { chosen, question } = {}) {
     const { story, frontier, run, playing, place, question: asked } = this.player;
     const { lost, scene } = story.state;
+    const toRead = story.moments[story.count - 1]?.to_read;
+    // What has happened before such words is no longer news after them.
+    if (toRead) this.said = undefined;
     const event = this.news(now);
     const say = (kind, what, why) => ({ kind, what, why });
     this.notices = this.notices.filter(({ hasEnded }) => !hasEnded(now));
@@ -58,6 +61,7 @@ export class Headline {
     if (!story.count && (playing || place || asked)) return say("loading", "The run is loading.", "");
     if (chosen) return say("event", `${sentence(chosen)}.`, chosen.why);
     if (question) return say("question", ...question);
+    if (toRead) return say("event", `${toRead[0]}.`, toRead[1]);
     if (lost && lost.t >= (event?.t ?? 0) - 1) return say("loss", `${lost.what}.`, lost.why);
     if (scene && scene.index >= (event?.index ?? 0)) {
       // The picture doesn't show yet what a story's heading says. The heading of a rule's run says so itself. Without a rule,

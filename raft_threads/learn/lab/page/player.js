@@ -8,6 +8,10 @@ const PACES = [4, 2, 1, 0.25, "real time", "as fast as it goes"];
 const REAL_TIME = 4;
 // While no message is on its way, a slow clock runs faster: it then covers so many messages' time in a second.
 const SKIPPING = 8;
+// How many microseconds go by in a millisecond while a story only repeats itself.
+const HURRYING = 2000;
+// How long the clock rests for words that are to be read (ms).
+const timeToRead = (words) => Math.max(2000, 40 * words.join("").length);
 const LONGEST_STEP = 50_000;
 // After how long to say that the run is played again (ms).
 const PATIENCE = 700;
@@ -111,6 +115,11 @@ export class Player {
     return !!run.play && story.end > 0 && story.count < (run.moments ?? (sceneEnd || Infinity));
   }
 
+  // Whether a story only repeats itself (stories.py).
+  get isHurrying() {
+    return !!this.story.state.hurries && this.isInScript;
+  }
+
   get isSlow() {
     return this.pace < REAL_TIME;
   }
@@ -136,6 +145,7 @@ export class Player {
   // How many microseconds go by in a millisecond.
   get speed() {
     if (!this.isSlow) return this.pace === REAL_TIME ? 1000 : 20_000;
+    if (this.isHurrying) return HURRYING;
     const { delay, silence, state } = this.story;
     const slow = delay / PACES[this.pace] / 1000;
     // The longer a silence lasts, the faster it goes by: its end is not known yet.
@@ -150,16 +160,16 @@ export class Player {
 
   // Play on. Called for each frame.
   async frame(now) {
-    if (this.question || this.waiting || this.place || !this.playing) return undefined;
+    if (this.question || this.waiting || this.place || !this.playing || now < this.since) return undefined;
     // Look first: a frame that comes late would skip the message that ends the silence.
-    this.isSkipping = this.isSlow && this.isSilent;
+    this.isSkipping = this.isSlow && (this.isHurrying || this.isSilent);
     // However long a frame took, the next message is seen from its beginning on.
     const { silence, time } = this.story;
-    const next = this.isSkipping && silence ? time + silence : Infinity;
+    const next = this.isSkipping && !this.isHurrying && silence ? time + silence : Infinity;
     const to = Math.min(Math.round(this.shown(now)), next);
     if (to > this.frontier && !this.isWhole) return this.ask({ to, stop: this.isSkipping ? "message" : null }, now);
     this.seeTime(Math.min(to, this.frontier), now);
-    if (this.isWhole && this.time >= this.frontier) this.playing = false;
+    if (this.isOver && this.time >= this.frontier) this.playing = false;
     return undefined;
   }
 
@@ -176,6 +186,11 @@ export class Player {
     return isTurn(moment) || (this.isToEvent && moment.size > 1);
   }
 
+  // Whether the clock rests at a moment, and then goes on. A story often goes on in the very instant of a result.
+  restsAt(moment) {
+    return !!moment.to_read && this.playing && this.pace <= REAL_TIME;
+  }
+
   // See the cluster at a time that is known, or where a puzzle pauses on the way there.
   seeTime(time, now) {
     const { story } = this;
@@ -185,11 +200,13 @@ export class Player {
       time = Math.min(time, pause.t + 1);
     }
     const count = story.countAt(time);
-    const stop = story.moments.slice(story.count, count).findIndex((moment) => this.stopsAt(moment));
+    const stop = story.moments.slice(story.count, count).findIndex((moment) => this.stopsAt(moment) || this.restsAt(moment));
     this.see(stop < 0 ? count : story.count + stop + 1);
-    if (stop < 0) this.time = time;
-    else this.playing = false;
+    const last = story.moments[story.count - 1];
     this.since = now;
+    if (stop < 0) this.time = time;
+    else if (this.stopsAt(last)) this.playing = false;
+    else this.since += timeToRead(last.to_read);
   }
 
   // See the cluster after `count` moments.
