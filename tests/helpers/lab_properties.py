@@ -1,9 +1,14 @@
-"""Two properties of whatever the lab shows: no text is covered, and no label contradicts the servers."""
+"""Three properties of whatever the lab shows.
+
+No text is covered, no label contradicts the servers, and the three newest events are on the screen.
+"""
 
 from chromium import Browser
 from lab_page import labels
 
 from raft_threads.learn.lab.standings import OUTSIDE
+from raft_threads.learn.lab.state_machines import shown
+from raft_threads.learn.simulation.cluster import SimulatedCluster
 
 # Text counts as far as its letters reach, and only where it is not clipped, so the verdict is the reader's in any font.
 _COVERED = """(() => {
@@ -68,6 +73,25 @@ _COUNTED = """(() => {
     .flatMap(({ members, new_members }) => [...members, ...(new_members ?? [])]);
 })()"""
 
+# The cluster's three newest events that the list lacks, and its first three lines as far as they are out of sight. A
+# chosen server's small events may come first. A narrow window has the list behind "More".
+_HIDDEN_EVENTS = """(() => {
+  if (document.querySelector('[data-do=all-events], .lost.card:not([hidden]), .lecture') || innerWidth < 900) return [];
+  const rows = [...document.querySelectorAll('[data-event]')], { told } = player.story.state;
+  const isInSight = (row) => {
+    const { top, bottom } = row.getBoundingClientRect();
+    return ['.grow', 'aside'].map((each) => row.closest(each).getBoundingClientRect())
+      .every((box) => top > box.top - 1 && bottom < box.bottom + 1);
+  };
+  const isListed = ({ index }) => rows.some((row) => row.dataset.event == index);
+  const isPushedOut = ({ index }) => rows.length == 40 && index < rows.at(-1).dataset.event;
+  return [
+    ...told.filter(({ size }) => size).slice(-3).filter((each) => !isListed(each) && !isPushedOut(each))
+      .map(({ what }) => what),
+    ...rows.slice(0, 3).filter((row) => !isInSight(row)).map((row) => row.textContent),
+  ];
+})()"""
+
 # The smallest letters of each kind of text, in pixels of the screen.
 _SIZES = """(() => {
   const kinds = ['h1', '.say p', '.ring .name', '.ring .term', '.label', '.store text', '.clients text',
@@ -102,6 +126,26 @@ def false_labels(page: Browser) -> dict[str, str]:
     return {server: shown[server] for server in page.ask(_COUNTED) if shown.get(server, "").startswith(OUTSIDE)}
 
 
+def false_stores(page: Browser, cluster: SimulatedCluster) -> dict[str, str]:
+    """Return the boxes below servers that differ from their state machines in `cluster`, which is at that moment."""
+    drawn = page.ask("""Object.fromEntries([...document.querySelectorAll('.store .items')].map(
+      (each) => [each.closest('[data-server]').dataset.server, each.textContent]))""")
+
+    def is_true(server: str, text: str) -> bool:
+        items = shown(cluster.running[server].store.items).items()
+        held = " ".join(f"{key}={value}" for key, value in items) or "empty"
+        return held.startswith(text.removesuffix("…")) if text.endswith("…") else held == text
+
+    return {server: text for server, text in drawn.items() if not is_true(server, text)}
+
+
+def hidden_events(page: Browser) -> list[str]:
+    """Return those of the three newest events that are not on the screen, unless something has taken their place."""
+    found: list[str] = page.ask(_HIDDEN_EVENTS)
+    return found
+
+
 def check_picture(page: Browser) -> None:
-    """Check both properties of the moment on screen. `take_the_clock` comes first."""
-    assert not (wrong := [*covered_texts(page), *false_labels(page).items()]), (wrong, page.ask("player.link()"))
+    """Check all three properties of the moment on screen. `take_the_clock` comes first."""
+    wrong = [*covered_texts(page), *false_labels(page).items(), *hidden_events(page)]
+    assert not wrong, (wrong, page.ask("[innerWidth, innerHeight, player.link()]"))

@@ -236,7 +236,7 @@ def test_all_removed_servers_share_one_row_which_stops_them_all(page: Browser, u
     begin(page, url, 1_400_000, *REMOVALS, servers=9)
     (row,) = page.ask("[...document.querySelectorAll('.outsiders span')].map((each) => each.textContent)")
     assert row == "n1, n3 and six more were removed, so the cluster no longer needs them."
-    assert box_of(page, ".events li:nth-child(5)")["bottom"] < box_of(page, "footer")["top"]
+    assert box_of(page, ".older li:nth-child(2)")["bottom"] < box_of(page, "footer")["top"]
     click(page, ".outsiders button")
     page.until("document.querySelectorAll('[data-server]').length == 1")
     assert list(labels(page)) == ["n2"] and not text_of(page, ".outsiders")

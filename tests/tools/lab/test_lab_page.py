@@ -350,8 +350,9 @@ def make(page: Browser, move: Move) -> None:
     """Do what the words of a move say, with mouse and keys."""
     name, *arguments = move.act
     if arguments:
-        server = f"[data-server={arguments[-1]}]"
-        page.click("[data-role=follower]" if "follower" in move.text else server)
+        server = "[data-role=follower]" if "follower" in move.text else f"[data-server={arguments[-1]}]"
+        if page.ask(f"document.querySelector('{server}').ariaPressed") != "true":  # a second click would let go of it
+            page.click(server)
     key = {"timeout": "t", "cut-off": "x", "heal": "h", "put": "w", "crash": "c", "restart": "c"}[name]
     press_and_wait(page, key)
     while "its term is the highest" in move.text and not has_highest_term(page, arguments[-1]):

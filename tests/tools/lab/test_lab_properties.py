@@ -1,6 +1,6 @@
-"""At each scene, and in crowded clusters, no text is covered, and no label contradicts the servers.
+"""At each scene, and in crowded clusters, the properties of helpers/lab_properties.py hold.
 
-The tests with random clicks check the same two properties.
+The tests with random clicks check the same properties.
 """
 
 from collections.abc import Iterator
@@ -19,7 +19,7 @@ from lab_page import (
     take_the_clock,
     text_of,
 )
-from lab_properties import check_picture, covered_texts, false_labels, text_sizes
+from lab_properties import check_picture, covered_texts, false_labels, false_stores, text_sizes
 from web_site import local_lab
 
 from raft_threads.learn.figures import FIGURES
@@ -116,12 +116,14 @@ def check_with_and_without_a_lecture(page: Browser) -> None:
 
 
 @pytest.mark.parametrize("run", RUNS, ids=lambda run: " without ".join(run.values()))
-def test_both_properties_hold_at_each_scene_and_a_lecture_makes_no_text_smaller(page, url, run) -> None:
+def test_the_properties_hold_at_each_scene_and_a_lecture_makes_no_text_smaller(page, url, run) -> None:
     for _ in scenes(page, url, **run):
         check_with_and_without_a_lecture(page)
+    with closing(Run(Settings(**run))) as ended:
+        assert not false_stores(page, ended.cluster)
 
 
-def test_both_properties_hold_at_each_scene_of_figure_8_in_smaller_windows(page: Browser, url: str) -> None:
+def test_the_properties_hold_at_each_scene_of_figure_8_in_smaller_windows(page: Browser, url: str) -> None:
     for _ in scenes(page, url, play="figure-8"):
         for size in SMALLER_WINDOWS:
             page.resize(*size)
@@ -129,7 +131,7 @@ def test_both_properties_hold_at_each_scene_of_figure_8_in_smaller_windows(page:
 
 
 @pytest.mark.parametrize("crowd", CROWDS)
-def test_both_properties_hold_in_a_crowded_picture(page: Browser, url: str, crowd: str) -> None:
+def test_the_properties_hold_in_a_crowded_picture(page: Browser, url: str, crowd: str) -> None:
     servers, acts, time = CROWDS[crowd]
     pause_at(page, url, time, acts, servers=servers)
     take_the_clock(page)
@@ -141,7 +143,7 @@ def test_both_properties_hold_in_a_crowded_picture(page: Browser, url: str, crow
 
 
 @pytest.mark.parametrize("mishap", MISHAPS)
-def test_both_properties_hold_at_each_event_while_a_server_is_added(page: Browser, url: str, mishap: str) -> None:
+def test_the_properties_hold_at_each_event_while_a_server_is_added(page: Browser, url: str, mishap: str) -> None:
     with closing(Run(Settings())) as run:
         run.go_to(400_000)
         run.act("join", "n2")
@@ -202,8 +204,7 @@ def test_the_tour_makes_way_for_the_events_while_a_server_is_outside_the_cluster
     page.ask("player.act('remove', 'n4', 'n2')")
     let_time_pass(page, 600_000)
     assert (
-        text_of(page, ".outsiders")
-        and box_of(page, ".events li:nth-child(5)")["bottom"] < box_of(page, "footer")["top"]
+        text_of(page, ".outsiders") and box_of(page, ".older li:nth-child(2)")["bottom"] < box_of(page, "footer")["top"]
     )
     page.click("[data-offer=stop-n4]")
     shows(page, ".tour")

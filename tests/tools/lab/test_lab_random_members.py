@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 from chromium import Browser
 from lab_page import headline, labels, let_time_pass, messages_across_a_wall, pause_at, take_the_clock, text_of
-from lab_properties import check_picture
+from lab_properties import check_picture, false_stores
 from web_site import local_lab
 
 from raft_threads.learn.lab.losses import leaders_by_term
@@ -162,6 +162,7 @@ def test_after_any_clicks_walls_hold_labels_fit_and_each_act_is_answered(browser
             check_picture(page)
             truth.follow(*page.ask("[player.acts, player.frontier]"))
             check_labels(page, truth)
+            assert not false_stores(page, run.cluster)
             assert not messages_across_a_wall(page)
         page.open("about:blank")
         run.go_to(run.now + 4_500_000)  # a client asks for a second at most, and then waits for three

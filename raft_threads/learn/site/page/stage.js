@@ -74,6 +74,7 @@ export class Stage {
       choose: (name) => this.choose(name),
       lose: (number) => this.do("lose", number),
       hold: (number) => this.do("hold", number),
+      letGo: () => {},
       show: () => {},
       cut: (links) => this.cut(links),
     };
