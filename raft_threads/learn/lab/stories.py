@@ -176,12 +176,9 @@ class PageStage(StillStage):
         if self._captions is None:
             self._moments.told[-1]["to_read"] = [text.rstrip("."), ""]
 
-    @contextmanager
-    def skipping_ahead(self) -> Iterator[None]:
-        """Have the page hurry through the block."""
-        self._moments.tell_with_the_next(hurries=True)
-        yield
-        self._moments.tell_with_the_next(hurries=False)
+    def hurry(self, repeats_itself: bool) -> None:
+        """Tell the page whether to skip ahead from here on."""
+        self._moments.tell_with_the_next(hurries=repeats_itself)
 
     @contextmanager
     def reading(self, server: str, key: str) -> Iterator[None]:
