@@ -57,7 +57,7 @@ RESULTS = {
     "split-vote": ["half of the votes are not enough", "left term 1 without a leader; after random timeouts, n3 won"],
     "replication": ["n3 has committed x=1", "committed all entries without n2", "n2 has received the three writes"],
     "leader-crash": ["n2 has committed x=1", "n3 has what n2 had committed", "n2 has received x=2"],
-    "partition": ["n2 is the leader", "n2 has committed nothing new", "only the majority could commit"],
+    "partition": ["n2 is the leader", "n2 has committed nothing new", "Only the majority could commit"],
     "membership": [
         "n1, n2 and n3 are the members",
         "C_old,new was committed before C_new",
