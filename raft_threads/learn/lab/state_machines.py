@@ -15,6 +15,7 @@ from raft_threads.state_machine import KeyValueStore
 _LONGEST_VALUE = 30
 _CHANGES_THE_STORE = (events.Restarted, events.Applied, events.StateMachineReset)
 _CHANGES_THE_SNAPSHOT = (events.Restarted, events.SnapshotTaken, events.SnapshotInstalled)
+_restore = Sessions.restore  # a run without F13.8 replaces it, but its snapshots are intact
 
 
 def held_after(record: environment.Record, cluster: SimulatedCluster) -> dict[str, Any]:
@@ -66,5 +67,5 @@ def shown(items: Mapping[str, str]) -> dict[str, str]:
 
 def _shown_of(records: Iterable[bytes]) -> dict[str, str]:
     store = KeyValueStore()
-    Sessions(store).restore(records)
+    _restore(Sessions(store), records)
     return shown(store.items)

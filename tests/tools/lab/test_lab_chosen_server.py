@@ -71,6 +71,15 @@ def test_the_threads_of_a_leader_leave_room_for_three_events_during_the_tour(pag
         assert not hidden_events(page), size
 
 
+def test_the_card_of_the_next_server_begins_at_its_top(page: Browser, url: str) -> None:
+    pause_at(page, url, 300_000, servers=9)
+    click_server(page, "n2")
+    assert chosen(page) == ["n2"] and page.ask("(document.querySelector('.server-part').scrollTop = 30)")
+    assert page.ask("document.querySelector('.server-part').scrollTop") > 0
+    click_server(page, "n1")
+    assert chosen(page) == ["n1"] and page.ask("document.querySelector('.server-part').scrollTop") == 0
+
+
 def test_a_second_click_lets_go_of_a_server_but_picks_one_of_several(page: Browser, url: str) -> None:
     pause_at(page, url, 300_000)
     click_server(page, "n1")

@@ -163,6 +163,11 @@ def test_check_quorum_says_that_the_leader_has_stepped_down_although_the_partiti
     assert can_be_read("n3 has stepped down", headlines_of(browser, url, "check-quorum")[1])
 
 
+def test_the_first_scene_of_transfer_does_not_go_back_to_older_news(browser, url) -> None:
+    said = [what for what, _ in headlines_of(browser, url, "transfer")[0]]
+    assert len([what for what in said if "n2 has won the election" in what]) <= 1
+
+
 def test_a_story_without_a_rule_does_not_sum_up_what_it_has_not_checked() -> None:
     def sums(without: str) -> list[Moment]:
         return [each for each in moments_of("leader-crash", without) if "has committed x=1" in str(each.get("to_read"))]

@@ -208,8 +208,8 @@ def test_the_page_gets_what_each_state_machine_really_holds(rule):
     assert {server: told.get(server, {}).get("store", {}) for server in held} == held
 
 
-@pytest.mark.parametrize("rule, included", [("S7.1", {}), ("S7.7", {"x": "a"})])
-def test_the_page_gets_what_a_wrong_snapshot_really_holds(rule, included):
+@pytest.mark.parametrize("rule, included", [("S7.1", {}), ("S7.7", {"x": "a"}), ("F13.8", {"x": "1"})])
+def test_the_page_gets_what_a_snapshot_really_holds(rule, included):
     assert servers_after(played(play=f"break {rule}", without=rule))["n1"]["included"] == included
 
 
@@ -290,6 +290,12 @@ def test_the_cross_is_on_the_read_whose_answer_the_violation_names(page, rule):
     value = re.search(r"a client read (\w+)", text_of(page, ".say p"))[1]
     marked = "[...document.querySelectorAll('.clients .wrong')].map((each) => each.textContent)"
     assert page.ask(marked) == [f"x? → x = {value} ✗"]
+
+
+def test_the_code_that_is_left_out_has_the_name_of_its_own_file(page):
+    open_at(page, page.url, 10**9, play="break F13.8", without="F13.8")
+    says(page, "Linearizability is violated")
+    assert re.search(r"sessions\.py:\d+.*def restore", text_of(page, ".rule-part"), re.DOTALL)
 
 
 def test_the_votes_for_a_leader_that_has_crashed_are_drawn_too(page):
